@@ -152,7 +152,7 @@ pub(crate) fn describe_table(table: &TableDefinition, frozen: &[bool]) -> Record
     };
     let rows = table.columns.iter().enumerate().map(|(index, column)| {
         let nullable = column.nullable.to_string().to_uppercase();
-        let data_type = column.declared.clone();
+        let data_type = column.type_sql();
         [
             column.name.clone(),
             data_type,

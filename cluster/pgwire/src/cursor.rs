@@ -12,7 +12,7 @@ use rainstorm_sql_service::service::rows::{Columns, Execution, Output};
 use rainstorm_sql_service::sql_state;
 use tokio::time::{Instant, sleep_until, timeout};
 
-use super::value::{Encoder, Type, is_binary, shown_name};
+use super::value::{Encoder, Style, Type, is_binary, shown_name};
 use super::wire::{Writer, c_string};
 
 /// How long the rows of a bounded result wait for more before they are written.
@@ -38,6 +38,8 @@ pub(super) fn deadline_after(timeout: Duration) -> Instant {
 pub(super) struct Cursor {
     execution: Execution,
     pub(super) columns: Columns,
+    /// Whether the session prints intervals as ISO 8601 durations.
+    pub(super) has_iso_intervals: bool,
     /// The words before the number of rows in its tag.
     pub(super) verb: &'static str,
     /// Rows that have arrived and have not been sent.
@@ -55,6 +57,10 @@ pub(super) enum Opened {
 }
 
 impl Cursor {
+    pub(super) fn style(&self) -> Style {
+        Style { zone: self.columns.zone, has_iso_intervals: self.has_iso_intervals }
+    }
+
     /// Waits until a statement announces rows or finishes, and forwards its warnings.
     pub(super) async fn open(mut execution: Execution, out: &mut Writer) -> Result<Opened> {
         while let Some(output) = execution.next().await? {
@@ -63,6 +69,7 @@ impl Cursor {
                     let cursor = Self {
                         execution,
                         columns,
+                        has_iso_intervals: false,
                         verb: "SELECT",
                         unsent: None,
                         has_ended: false,
@@ -106,7 +113,7 @@ impl Cursor {
             && self.may_read(wait, out).await?
             && let Some(rows) = self.next_rows(limit - sent, out).await?
         {
-            let encoders = layout.encoders(&rows, &self.columns)?;
+            let encoders = layout.encoders(&rows, self.style())?;
             for row in 0..rows.num_rows() {
                 out.send_with(b'D', |body| {
                     body.put_i16(encoders.len() as i16);
@@ -203,10 +210,10 @@ impl Layout {
         out.send(&RowDescription::new(fields.collect()))
     }
 
-    pub(super) fn encoders(&self, rows: &RecordBatch, columns: &Columns) -> Result<Vec<Encoder>> {
+    pub(super) fn encoders(&self, rows: &RecordBatch, style: Style) -> Result<Vec<Encoder>> {
         let encoders = rows.columns().iter().zip(&self.0);
         encoders
-            .map(|(values, (of, is_binary))| Encoder::new(values, *of, *is_binary, columns.zone))
+            .map(|(values, (of, is_binary))| Encoder::new(values, *of, *is_binary, style))
             .collect()
     }
 }

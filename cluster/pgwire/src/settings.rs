@@ -73,6 +73,11 @@ impl Settings {
         session.setting(ZONE_KEY).and_then(|name| name.parse().ok()).unwrap_or_default()
     }
 
+    pub(super) fn has_iso_intervals(session: &Session) -> bool {
+        let style = session.setting(rainstorm_planner::settings::INTERVAL_STYLE);
+        style.is_some_and(|style| style.eq_ignore_ascii_case("iso_8601"))
+    }
+
     /// Applies a setting of the startup message, which may also be one of Rainstorm's.
     pub(super) async fn set_default(
         &mut self,

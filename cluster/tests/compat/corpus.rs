@@ -146,6 +146,7 @@ items! {
     large_groups_and_time_marks_continue: "0.5.0-groups/large_groups",
     divided_views_continue: "0.5.0-divided/divided_views",
     dropped_and_temporary_tables_are_kept: "0.5.0-dropped/dropped_tables",
+    exact_types_keep_their_meanings: "0.5.0-types/exact_types",
     results_keep_their_descriptions: "0.5.0-results/results",
     updating_windows_continue: "0.5.0-windows/updating_windows",
     views_of_0_4_0_keep_results_that_were_corrected: "a452bad0/orders_and_errors",

@@ -11,6 +11,7 @@
 //! - [`storage`], [`format`](mod@format), [`connector`]: object stores, and the traits and
 //!   registries of formats and connectors
 //! - [`batch`], [`time`], [`hash`]: rows with weights, watermarks, and key groups
+//! - `sql_type`: the types of columns and expressions
 //! - `json`: validation, paths and output of JSON text, for its format and its functions
 //! - [`memory`]: the budgets of jobs and processes
 //! - [`wording`], [`escape`]: types, expressions, errors and values as users see them
@@ -42,6 +43,8 @@ pub mod python;
 pub mod results;
 pub mod secret;
 pub mod semantics;
+#[doc(hidden)]
+pub mod sql_type;
 pub mod storage;
 #[doc(hidden)]
 pub mod testing;

@@ -27,6 +27,8 @@ mod scalar;
 mod tests;
 mod time_zone;
 mod udf;
+#[doc(hidden)]
+pub mod values;
 mod variant;
 mod window;
 

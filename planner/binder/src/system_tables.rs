@@ -154,9 +154,9 @@ fn parse_columns(text: &str) -> Option<Vec<Column>> {
     let mut columns = Vec::new();
     while columns.is_empty() || parser.consume_token(&Token::Comma) {
         let name = parser.parse_identifier().ok()?.value;
-        let (data_type, declared) = parse_declared(&mut parser).ok()?;
+        let (data_type, sql_type) = parse_declared(&mut parser).ok()?;
         let kind = ColumnKind::Physical;
-        columns.push(Column { name, data_type, declared, nullable: true, kind, comment: None });
+        columns.push(Column { name, data_type, sql_type, nullable: true, kind, comment: None });
     }
     Some(columns)
 }

@@ -14,6 +14,7 @@
 mod definition;
 mod names;
 mod objects;
+pub mod postgres_types;
 pub mod syntax;
 
 pub use self::definition::{
@@ -23,9 +24,9 @@ pub use self::definition::{
     IndexDeclaration, IndexOrder, KeyValue, Layout, Materialization, MaterializedView, Metadata,
     Mirror, NextLayout, Obstacles, OnError, PinnedColumns, ROW_ID, ReferentialAction, Relation,
     RelationKind, RenamedInput, Sequence, SequenceOptions, SharedSource, SinkTarget,
-    TableDefinition, TableKind, Uniqueness, ViewDefinition, ViewDetails, Waiting, default_clauses,
-    has_upserts, input_function, lines_sink_of, metadata_sql, sink_of, stored_sink_of, text_sql,
-    undeclared,
+    TableDefinition, TableKind, Uniqueness, ViewDefinition, ViewDetails, Waiting,
+    convert_for_target, default_clauses, has_upserts, lines_sink_of, metadata_sql, sink_of,
+    stored_sink_of, text_sql, undeclared,
 };
 pub use self::names::{
     DATABASE, DEFAULT_CATALOG, DEFAULT_DATABASE, PUBLIC, SYSTEM_SCHEMAS, full_name, is_public,

@@ -8,10 +8,10 @@ use arrow::datatypes::SchemaRef;
 use datafusion::logical_expr::TableSource;
 use rainstorm_catalog as typed;
 #[doc(inline)]
-pub use rainstorm_catalog::{Change, Column, ColumnKind, ViewDefinition};
+pub use rainstorm_catalog::{Change, ColumnKind, ViewDefinition};
 
 pub use super::definitions::{
-    FunctionDefinition, Materialization, Relation, TableDefinition, Unreadable,
+    Column, FunctionDefinition, Materialization, Relation, TableDefinition, Unreadable,
 };
 use crate::stored;
 

@@ -6,12 +6,43 @@ use std::time::Duration;
 
 use arrow::datatypes::{DataType, SchemaRef};
 use rainstorm_binder::hidden_options;
-use rainstorm_catalog::{self as typed, Column, ColumnKind, ObjectKind, ViewDefinition};
+use rainstorm_catalog::{self as typed, ColumnKind, ObjectKind, ViewDefinition};
 use rainstorm_core::Opaque;
 use rainstorm_core::connector::{TableOptions, dialect_of};
 use rainstorm_core::semantics::Dialect;
 use serde::{Deserialize, Serialize};
 use sqlparser::ast::{Expr, Value};
+
+/// A column of a table.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Column {
+    /// The name as declared.
+    pub name: String,
+    /// The Arrow type. For a computed column, it is the type of the expression.
+    pub data_type: DataType,
+    /// The SQL type as declared, such as `VARCHAR(10)` or `TIMESTAMP_LTZ(3)`.
+    pub declared: String,
+    /// Whether the column is nullable.
+    pub nullable: bool,
+    /// Whether the column is physical, computed or metadata.
+    pub kind: ColumnKind,
+    /// COMMENT.
+    pub comment: Option<String>,
+}
+
+impl From<typed::Column> for Column {
+    fn from(column: typed::Column) -> Self {
+        let declared = column.exact_type_sql();
+        let typed::Column { name, data_type, nullable, kind, comment, .. } = column;
+        Self { name, data_type, declared, nullable, kind, comment }
+    }
+}
+
+impl From<Column> for typed::Column {
+    fn from(Column { name, data_type, declared, nullable, kind, comment }: Column) -> Self {
+        Self { nullable, kind, comment, ..Self::declared_as(&name, &declared, data_type) }
+    }
+}
 
 /// The definition of a table: its columns, its connector and the connector's options.
 #[derive(Debug, Clone, PartialEq)]
@@ -53,7 +84,7 @@ impl From<&typed::TableDefinition> for TableDefinition {
         } = hidden_options::encode_all(table);
         Self {
             name,
-            columns,
+            columns: columns.into_iter().map(Into::into).collect(),
             watermark,
             primary_key,
             partitioned_by,
@@ -81,7 +112,7 @@ impl From<&TableDefinition> for typed::TableDefinition {
         } = table.clone();
         let plain = Self {
             name,
-            columns,
+            columns: columns.into_iter().map(Into::into).collect(),
             watermark,
             primary_key,
             partitioned_by,

@@ -7,6 +7,7 @@ use arrow::datatypes::Schema;
 use rainstorm_binder::context::QueryContext;
 use rainstorm_binder::resolve::{parse_constraint, resolve_check, resolve_default};
 use rainstorm_catalog::TableDefinition;
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_optimizer::expression::{expression_sql, expression_type};
 use rainstorm_optimizer::query::{bind_check, check_default, is_writable};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
@@ -69,6 +70,13 @@ impl Definer<'_> {
         set_append_only(table, create)?;
         set_identities(table, create)?;
         set_unique(context, table, create)?;
+        if is_writable
+            && self.checked
+            && context.is_postgres()
+            && context.semantics().version >= SemanticsVersion::V5
+        {
+            declarations::trim_unique_jsonb(table, create);
+        }
         self.set_checks(context, table, create)?;
         Ok(declarations::set_declarations(context.session, table, &create.options)?)
     }

@@ -7,6 +7,8 @@ use rainstorm_binder::resolve;
 use rainstorm_catalog::{
     ColumnDeclaration, ForeignKey, ReferentialAction, Relation, TableDefinition, short_name,
 };
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_optimizer::query::is_writable;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, unsupported};
 use rainstorm_parser::pg_schema::parse_name;
@@ -27,13 +29,19 @@ pub(super) fn set_types(
 ) -> Result<(), SqlError> {
     for option in options {
         let Some((name, is_built_in)) = option.typed_column() else { continue };
-        let Some(column) = table.columns.iter().find(|column| column.name == name) else {
+        // A table with a connector keeps the types that its formats know.
+        let is_exact =
+            is_writable(table) && session.settings.semantics().version >= SemanticsVersion::V5;
+        let Some(column) = table.columns.iter_mut().find(|column| column.name == name) else {
             continue;
         };
         if is_built_in {
-            let stored = Type::of_stored(&column.declared, &column.data_type);
-            let type_name =
-                Type::parse(&option.value).filter(|written| *written != stored).and_then(Type::sql);
+            let written = Type::parse(&option.value);
+            if let Some(written) = written.filter(|_| is_exact) {
+                written.refine(&mut column.sql_type, &mut column.data_type);
+            }
+            let stored = Type::of_stored(&column.sql_type, &column.data_type);
+            let type_name = written.filter(|written| *written != stored);
             table.declare(name, |declared| {
                 (declared.type_name, declared.enum_type) = (type_name, None);
             });
@@ -60,6 +68,17 @@ pub(super) fn set_types(
     Ok(())
 }
 
+/// Makes equal values of `jsonb` collide in the keys of a new table. The columns of an existing table may
+/// have such values already.
+pub(super) fn trim_unique_jsonb(table: &mut TableDefinition, create: &CreateTable) {
+    let is_new = |name: &String| create.columns.iter().any(|clause| clause.name.value == *name);
+    let names: Vec<_> =
+        table.unique_jsonb_columns().map(|column| column.name.clone()).filter(is_new).collect();
+    for name in names {
+        table.declare(&name, |declared| declared.is_trimmed = true);
+    }
+}
+
 /// Returns a CREATE TABLE AS that declares the enum columns of its query, if the table can have any.
 pub(crate) fn with_enum_columns(
     context: QueryContext<'_>,
@@ -71,8 +90,11 @@ pub(crate) fn with_enum_columns(
     let has_connector =
         create.with_options().any(|option| option.key == "connector" || option.key == "path");
     for (field, of) in schema.fields().iter().zip(resolve::query_types(context, query)) {
-        if let Some(name) = of.enum_type.filter(|_| !has_connector) {
-            let name = resolve::sequence_name(&context.session.catalog, &name);
+        if let SqlType::Enum(of) = of
+            && of.labels.is_none()
+            && !has_connector
+        {
+            let name = resolve::sequence_name(&context.session.catalog, &of.name);
             create
                 .options
                 .insert(0, TableOption::written_type(field.name(), &name, false, create.name.span));

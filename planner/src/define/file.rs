@@ -10,7 +10,7 @@ use rainstorm_parser::syntax::{CreateMode, CreateTable, TableOption};
 use sqlparser::ast::Ident;
 
 use super::Definer;
-use super::from_query::column_for;
+use super::from_query::{Storage, column_for};
 
 /// The options of COPY, with the table options that they stand for.
 const OPTIONS: [(&str, &str); 10] = [
@@ -72,7 +72,10 @@ impl Definer<'_> {
             // The pages of a Parquet file always have this compression.
             options.retain(|option| option.key != "compression" || option.value != "zstd");
         }
-        let columns = schema.fields().iter().map(|field| column_for(field, true, path.span));
+        let columns = schema
+            .fields()
+            .iter()
+            .map(|field| column_for(field, Storage::External, true, path.span));
         let create = CreateTable {
             name: path.clone(),
             mode: CreateMode::default(),

@@ -8,7 +8,9 @@ use rainstorm_binder::context::Session;
 use rainstorm_catalog::{Relation, TableDefinition};
 use rainstorm_core::connector::files::{ALLOW_EMPTY, DEFAULT_CONNECTOR};
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, Connector, named};
-use rainstorm_core::postgres::label::{Label, LabelledType};
+use rainstorm_core::postgres::label::Label;
+use rainstorm_core::semantics::{Semantics, SemanticsVersion};
+use rainstorm_core::sql_type::{PLAIN_NUMERIC, SqlType, map_arrow_leaf};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
 use rainstorm_parser::parse::{INTERVAL, type_from_text};
 use rainstorm_parser::syntax::{
@@ -65,7 +67,7 @@ impl Definer<'_> {
             let is_key = position(create.primary_key.iter(), field.name()).is_some();
             selected.push(match declared {
                 Some(index) => create.columns.remove(index),
-                None => column_for(field, !is_key, span)?,
+                None => column_for(field, Storage::of_table(&create, session), !is_key, span)?,
             });
         }
         let columns = selected.iter().map(|column| column.name.clone()).collect();
@@ -127,19 +129,46 @@ impl Definer<'_> {
     }
 }
 
+/// The destination of a query's rows. It decides which of their types are kept.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Storage {
+    /// Files or another system, which know no modifiers.
+    External,
+    /// A materialized view.
+    View,
+    /// A table, which can also get other rows.
+    Table,
+}
+
+impl Storage {
+    fn of_table(create: &CreateTable, session: &Session) -> Self {
+        let names_place =
+            create.options.iter().any(|option| option.key == "connector" || option.key == "path");
+        if names_place { Self::External } else { Self::Table.under(session.settings.semantics()) }
+    }
+
+    /// Earlier versions of SQL semantics keep no modifiers.
+    pub(super) fn under(self, semantics: Semantics) -> Self {
+        if semantics.version >= SemanticsVersion::V5 { self } else { Self::External }
+    }
+}
+
 /// Returns the declaration of a column that can store a query's column.
 pub(super) fn column_for(
     field: &Field,
+    storage: Storage,
     nullable: bool,
     span: Span,
 ) -> Result<ColumnClause, SqlError> {
-    let declared = match (field.data_type(), Label::of(field).element) {
+    let sql_type = Label::type_of(field);
+    let declared = match (field.data_type(), sql_type.leaf()) {
         (DataType::UInt64, _) => "BIGINT".to_owned(),
-        (DataType::Decimal128(..), Some(LabelledType::Numeric)) => "DECIMAL(38, 18)".to_owned(),
-        (
-            other,
-            Some(element @ (LabelledType::Uuid | LabelledType::Json | LabelledType::Jsonb)),
-        ) => type_sql(other).replace("STRING", element.name()),
+        (DataType::Decimal128(..), SqlType::Numeric) => type_sql(&PLAIN_NUMERIC),
+        (other, SqlType::Unconstrained) if storage == Storage::Table => {
+            type_sql(&map_arrow_leaf(other, &|_| PLAIN_NUMERIC))
+        }
+        (other, _) if sql_type.is_logical() => sql_type.sql(other),
+        (other, _) if storage != Storage::External => sql_type.exact_sql(other),
         (other, _) => type_sql(other),
     };
     let data_type = match field.data_type() {

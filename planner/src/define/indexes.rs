@@ -85,7 +85,7 @@ fn indexed_columns(
         }
         let data_type = &column.data_type;
         if are_ordered && (data_type.is_nested() || *data_type == INTERVAL) {
-            return Err(refused(&format!("which has type {}", column.declared)));
+            return Err(refused(&format!("which has type {}", column.type_sql())));
         }
         if found.contains(&column.name) {
             let message = format!("the index names column '{name}' twice");

@@ -40,7 +40,7 @@ pub(super) fn check_reads_log(
             None if table.attributes.dropped_columns.contains(&stored.name) => {}
             None => return refuse(&stored.name, "be removed or renamed"),
             Some(column) if !holds(&column.data_type, &stored.data_type) => {
-                let change = format!("change from {} to {}", stored.declared, column.declared);
+                let change = format!("change from {} to {}", stored.type_sql(), column.type_sql());
                 return refuse(&stored.name, &change);
             }
             Some(_) => {}

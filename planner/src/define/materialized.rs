@@ -28,7 +28,7 @@ use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
 
 use super::Definer;
-use super::from_query::{PARQUET_FILES, UPSERTS, add_missing, column_for, plain_name};
+use super::from_query::{PARQUET_FILES, Storage, UPSERTS, add_missing, column_for, plain_name};
 
 const DEFAULT_FRESHNESS: Duration = Duration::from_secs(1);
 /// How many hexadecimal digits tell a view from others of its name.
@@ -85,21 +85,24 @@ impl Definer<'_> {
         let mut recording = Session { settings: session.settings.clone(), ..Session::default() };
         recording.catalog.inherit(following);
         let key = self.key_of(&recording, &query, &schema)?;
+        // The job binds the ORDER BY too, which may use further objects.
+        resolve_query(self.context(&recording), &create.query)?;
         note_dependencies(&mut record, &recording.catalog.inherited_in_use(), create)?;
         if let Key::Hidden(value) = key {
             record.select = format!("SELECT *, {value} AS {ROW_ID} FROM ({}) AS q", record.select);
             record.has_row_id = true;
         }
+        let storage = Storage::View.under(context.semantics());
         let unchecked = Definer { checked: false, ..*self };
-        let mut table =
-            unchecked.define_table(self.context(&session), &table_of(create, &schema, &key)?)?;
+        let mut table = unchecked
+            .define_table(self.context(&session), &table_of(create, &schema, storage, &key)?)?;
         let details = table.columns.iter().map(|column| column.name.clone()).zip(details);
         table.attributes.details =
             details.filter(|(_, own)| *own != ColumnDetails::default()).collect();
         let names: Vec<_> = table.columns.iter().map(|column| column.name.clone()).collect();
         for (name, of) in names.iter().zip(rainstorm_binder::resolve::query_types(context, &query))
         {
-            table.declare(name, |declared| declared.enum_type = of.enum_type);
+            table.set_enum_type(name, &of);
         }
         let has_key = !matches!(key, Key::None);
         ScanRequest::update(&mut table.options, |scan| scan.has_nullable_key = has_key);
@@ -240,7 +243,12 @@ fn note_dependencies(
 }
 
 /// Returns the statement that defines the table of a view, except for its path.
-fn table_of(view: &CreateView, schema: &Schema, key: &Key) -> Result<CreateTable, SqlError> {
+fn table_of(
+    view: &CreateView,
+    schema: &Schema,
+    storage: Storage,
+    key: &Key,
+) -> Result<CreateTable, SqlError> {
     let (span, width) = (view.name.span, schema.fields().len());
     let invalid = |message: String| SqlError::at(SqlErrorCode::InvalidStatement, span, message);
     if !view.columns.is_empty() && view.columns.len() != width {
@@ -255,7 +263,7 @@ fn table_of(view: &CreateView, schema: &Schema, key: &Key) -> Result<CreateTable
                 "the column name '{name}' is reserved in a materialized view"
             )));
         }
-        columns.push(column_for(&Field::clone(field).with_name(name), true, span)?);
+        columns.push(column_for(&Field::clone(field).with_name(name), storage, true, span)?);
     }
     let key_columns = if let Key::Columns(key) = key { key.as_slice() } else { &[] };
     let mut create = CreateTable {

@@ -8,6 +8,7 @@ use rainstorm_binder::{hidden_options, infer};
 use rainstorm_catalog::{CATALOG_NAME, CATALOG_TABLE, Column, ColumnKind, TableDefinition};
 use rainstorm_core::connector::DIALECT;
 use rainstorm_core::semantics::Dialect;
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_optimizer::expression::expression_type;
 use rainstorm_optimizer::query::is_writable;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, suggest};
@@ -277,23 +278,29 @@ fn column(
     clause: &ColumnClause,
     inputs: &Schema,
 ) -> Result<Column, SqlErrors> {
-    let (data_type, declared, nullable, kind) = match &clause.kind {
-        ColumnClauseKind::Physical { data_type, declared, nullable } => {
-            (data_type.clone(), declared.clone(), *nullable, ColumnKind::Physical)
-        }
-        ColumnClauseKind::Metadata { data_type, declared, nullable, metadata } => {
-            (data_type.clone(), declared.clone(), *nullable, ColumnKind::Metadata(metadata.clone()))
-        }
+    let (data_type, sql_type, nullable, kind) = match &clause.kind {
+        ColumnClauseKind::Physical { data_type, declared, nullable } => (
+            data_type.clone(),
+            SqlType::of_exact_sql(declared, data_type),
+            *nullable,
+            ColumnKind::Physical,
+        ),
+        ColumnClauseKind::Metadata { data_type, declared, nullable, metadata } => (
+            data_type.clone(),
+            SqlType::of_exact_sql(declared, data_type),
+            *nullable,
+            ColumnKind::Metadata(metadata.clone()),
+        ),
         ColumnClauseKind::Computed(expr) => {
             let expr = resolve_expression(context, expr, inputs)?;
             let field = expression_type(context, &expr, inputs)?;
             let data_type = field.data_type().clone();
-            let declared = type_sql(&data_type);
-            (data_type, declared, field.is_nullable(), ColumnKind::Computed(expr.into()))
+            let sql_type = SqlType::of_arrow(&data_type);
+            (data_type, sql_type, field.is_nullable(), ColumnKind::Computed(expr.into()))
         }
     };
     let (name, comment) = (clause.name.value.clone(), clause.comment.clone());
-    Ok(Column { name, data_type, declared, nullable, kind, comment })
+    Ok(Column { name, data_type, sql_type, nullable, kind, comment })
 }
 
 /// Resolves names of columns that the connector reads and writes.

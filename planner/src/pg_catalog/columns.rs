@@ -1,8 +1,11 @@
 //! The columns of tables and views, with the types and the defaults that PostgreSQL would show.
 
+use arrow::datatypes::DataType;
 use rainstorm_binder::context::QueryContext;
 use rainstorm_binder::resolve;
 use rainstorm_catalog::{Column, Identity, Relation, TableDefinition, ViewDefinition, text_sql};
+use rainstorm_core::postgres::label::Label;
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_optimizer::query;
 use rainstorm_parser::pg_schema::tables::entry_of;
 use rainstorm_parser::pg_schema::types::Type;
@@ -44,7 +47,7 @@ impl Objects {
                 object.sequences.iter().find(|own| own.column.as_ref() == Some(&column.name));
             let is_serial = sequence.is_some_and(|own| own.definition.is_serial);
             let identity = table.constraints.identities.get(&column.name).filter(|_| !is_serial);
-            let of_catalog = entry.and_then(|_| Type::parse(&column.declared));
+            let of_catalog = entry.map(|entry| entry.types[index]);
             Attribute {
                 number: index + 1,
                 name: column.name.clone(),
@@ -59,16 +62,17 @@ impl Objects {
     }
 
     fn type_of(&self, table: &TableDefinition, column: &Column) -> Type {
-        let declared = table.declaration(&column.name).and_then(|declared| {
-            self.named_type(declared.enum_type.as_deref(), declared.type_name.as_deref())
-        });
-        declared.unwrap_or_else(|| Type::of_stored(&column.declared, &column.data_type))
+        let written = table.declaration(&column.name).and_then(|declared| declared.type_name);
+        written.unwrap_or_else(|| self.catalog_type(&table.type_of(column), &column.data_type))
     }
 
-    fn named_type(&self, enum_type: Option<&str>, built_in: Option<&str>) -> Option<Type> {
-        let own =
-            enum_type.and_then(|name| self.declared(name)).map(|object| Type::plain(object.oid));
-        own.or_else(|| Type::parse(built_in?))
+    fn catalog_type(&self, sql_type: &SqlType, data_type: &DataType) -> Type {
+        match sql_type {
+            SqlType::Enum(of) if let (None, Some(own)) = (&of.labels, self.declared(&of.name)) => {
+                Type::plain(own.oid)
+            }
+            _ => Type::of_stored(sql_type, data_type),
+        }
     }
 
     fn columns_of_view<'a>(
@@ -82,13 +86,21 @@ impl Objects {
         };
         let resolved = resolve::view_types(context, view);
         let attributes = schema.fields().iter().enumerate().map(|(index, field)| {
-            let named = resolved.get(index);
-            let named = named
-                .and_then(|own| self.named_type(own.enum_type.as_deref(), own.built_in.as_deref()));
+            let data_type = field.data_type();
+            let known = resolved
+                .get(index)
+                .filter(|own| own.is_enum() || Label::new(own).element().is_some());
+            let of = match known {
+                Some(own) if own.leaf().is_decimal() => {
+                    Type::plain(Type::of_stored(own, data_type).oid)
+                }
+                Some(own) => self.catalog_type(own, data_type),
+                None => Type::of_arrow(data_type),
+            };
             Attribute {
                 number: index + 1,
                 name: field.name().clone(),
-                of: named.unwrap_or_else(|| Type::of_stored("", field.data_type())),
+                of,
                 is_required: false,
                 has_default: false,
                 identity: None,

@@ -7,7 +7,7 @@ use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use rainstorm_parser::prepared::parse_boolean;
-use rainstorm_parser::settings::{ROLE_SETTING, SEARCH_PATH};
+use rainstorm_parser::settings::{INTERVAL_STYLE, ROLE_SETTING, SEARCH_PATH};
 use rainstorm_parser::transaction::{SETTING, Transaction};
 
 use self::Effect::{Alias, Fixed, Lenient, Stored};
@@ -59,7 +59,7 @@ pub const KNOWN: [Known; 37] = [
     ("client_encoding", "UTF8", Fixed(&["utf8", "utf-8", "'utf-8'", "unicode", "sql_ascii"])),
     ("DateStyle", "ISO, MDY", Fixed(&["iso"])),
     ("integer_datetimes", "on", Fixed(&[])),
-    ("IntervalStyle", "postgres", Fixed(&["postgres"])),
+    ("IntervalStyle", "postgres", Alias(INTERVAL_STYLE)),
     ("server_encoding", "UTF8", Fixed(&[])),
     (VERSION, concat!("15.0 (Rainstorm ", env!("CARGO_PKG_VERSION"), ")"), Fixed(&[])),
     ("standard_conforming_strings", "on", Fixed(&["on", "true"])),

@@ -9,9 +9,10 @@ use std::sync::Arc;
 use rainstorm_binder::context::Session;
 use rainstorm_binder::privileges;
 use rainstorm_catalog::{
-    Catalog, GenerationId, Index, Materialization, MaterializedView, Namespace, Obstacles,
+    Catalog, Column, GenerationId, Index, Materialization, MaterializedView, Namespace, Obstacles,
     Relation, TableDefinition,
 };
+use rainstorm_core::connector::upstream::MirroredEnum;
 use rainstorm_parser::error::SqlErrors;
 use rainstorm_parser::syntax::Statement;
 
@@ -96,7 +97,8 @@ impl ScriptPlanner<'_> {
     fn follow(&self, catalog: &Catalog, old: &TableDefinition, new: TableDefinition) -> Followed {
         let _others = privileges::unrestricted();
         let (name, before) = (&old.name, session_of(catalog));
-        let (mut served, problems) = self.problems_with(catalog, inherit(new, old));
+        let (mut served, mut problems) = self.problems_with(catalog, inherit(new, old));
+        self.pass_labels_on(&mut served, name, &mut problems);
         let plain = self.keep_plain_views(&before, &mut served, name).into_iter();
         let mut broken: BTreeMap<_, _> = plain
             .map(|(view, cause)| (view.clone(), format!("view '{view}' would break: {cause}")))
@@ -139,6 +141,47 @@ impl ScriptPlanner<'_> {
         Followed { catalog: stored, builds, broken }
     }
 
+    /// Gives the views of a relation the present labels of the enums that they take from it, and likewise
+    /// their views. Those that order by the earlier labels are added to `problems`.
+    fn pass_labels_on(
+        &self,
+        served: &mut Session,
+        name: &str,
+        problems: &mut Vec<(MaterializedView, String)>,
+    ) {
+        let Some(input) = served.catalog.exact_table(name).cloned() else { return };
+        let enums =
+            || input.attributes.details.values().filter_map(|details| details.labels.as_ref());
+        for view in served.catalog.views_using(Namespace::Relation, name) {
+            let mut table = TableDefinition::clone(&view.table);
+            for own in
+                table.attributes.details.values_mut().filter_map(|details| details.labels.as_mut())
+            {
+                let is_later = |known: &&MirroredEnum| {
+                    known.name == own.name
+                        && own.labels.iter().all(|label| known.labels.contains(label))
+                };
+                if let Some(later) = enums().find(is_later) {
+                    own.clone_from(later);
+                }
+            }
+            if table == *view.table {
+                continue;
+            }
+            let (after, more) = self.problems_with(&served.catalog, table);
+            *served = after;
+            problems.extend(more);
+            self.pass_labels_on(served, &view.table.name, problems);
+        }
+        let mut seen = BTreeSet::new();
+        problems.retain(|(view, _)| seen.insert(view.table.name.clone()));
+        for (view, _) in problems {
+            if let Some(table) = served.catalog.exact_table(&view.table.name) {
+                view.table = Arc::clone(table);
+            }
+        }
+    }
+
     /// Prepares the next builds of a view and of its readers. `served` has the definitions as they will be,
     /// and `stored` as they are until then. A reader is rebuilt when its input has been.
     fn rebuild(
@@ -162,11 +205,10 @@ impl ScriptPlanner<'_> {
             .with_layout(layout, first);
         let rebuilt = next.serving(first);
         self.job_of(served, &rebuilt)?;
-        let has_same_types = rebuilt.table.columns.iter().map(|it| &it.declared).eq(view
-            .table
-            .columns
-            .iter()
-            .map(|it| &it.declared));
+        let types = |view: &MaterializedView| -> Vec<_> {
+            view.table.columns.iter().map(Column::type_sql).collect()
+        };
+        let has_same_types = types(&rebuilt) == types(view);
         let readers = stored.views_using(Namespace::Relation, &view.table.name);
         stored.put_relation(Relation::Table(next.table));
         served.catalog.put_relation(Relation::Table(rebuilt.table));

@@ -5,8 +5,9 @@
 use std::sync::Arc;
 
 use rainstorm_binder::privileges::is_visible;
-use rainstorm_catalog::{Catalog, IndexOrder, Sequence};
+use rainstorm_catalog::{Catalog, Column, IndexOrder, Sequence};
 use rainstorm_catalog::{Index, Namespace, Relation, TableDefinition};
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_optimizer::query::is_writable;
 use rainstorm_optimizer::steps::{Step, TimedStep};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
@@ -64,6 +65,19 @@ impl ScriptPlanner<'_> {
                 .declarations
                 .indexes
                 .insert(index.name.clone(), clause.declaration.clone());
+        }
+        let compares_texts = |column: &&Column| {
+            index.columns.contains(&column.name)
+                && column.sql_type == SqlType::Jsonb
+                && !table.is_trimmed(column)
+        };
+        for column in table.columns.iter().filter(compares_texts).filter(|_| index.unique.is_some())
+        {
+            let message = format!(
+                "the index takes 1.0 and 1 in column '{}' for different values; a constraint in CREATE TABLE does not",
+                column.name
+            );
+            self.push(Step::Warning { message });
         }
         indexes.push(index);
         self.replace_indexes(&table, &indexes);

@@ -10,6 +10,7 @@ use rainstorm_catalog::{
     Catalog, MaterializedView, Namespace, ROW_ID, Relation, TableDefinition, ViewDefinition,
 };
 use rainstorm_core::graph::{JobGraph, Node};
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_optimizer::query;
 use rainstorm_parser::error::{SqlError, SqlErrorCode};
 use rainstorm_parser::parse;
@@ -172,16 +173,13 @@ impl ScriptPlanner<'_> {
         for name in columns_read(graph, &stored_old) {
             let type_in = |table: &TableDefinition| {
                 let column = table.columns.iter().find(|column| column.name == name)?;
-                let is_logical = table.mirror().is_some() && column.is_logical();
-                Some((column.data_type.clone(), is_logical.then(|| column.declared.clone())))
+                let is_logical = table.mirror().is_some() && column.sql_type.is_logical()
+                    || matches!(column.sql_type.leaf(), SqlType::Bpchar(_));
+                Some((column.data_type.clone(), is_logical.then(|| column.sql_type.clone())))
             };
             let is_nullable = |table: &TableDefinition| {
-                table.managed().is_some_and(|stored| {
-                    stored
-                        .schema
-                        .field_with_name(&name)
-                        .is_ok_and(arrow::datatypes::Field::is_nullable)
-                })
+                let field = table.managed().and_then(|own| own.schema.column_with_name(&name));
+                field.is_some_and(|(_, field)| field.is_nullable())
             };
             if query::is_writable(old) && is_nullable(new) && !is_nullable(old) {
                 return Some(format!("relies on its column '{name}' being NOT NULL"));

@@ -229,7 +229,7 @@ impl ScriptPlanner<'_> {
                 _ if is_rewrite => continue,
                 _ => rainstorm_parser::parse::cast(
                     Expr::value(Value::Null),
-                    rainstorm_parser::parse::custom_type(column.declared.clone()),
+                    rainstorm_parser::parse::custom_type(column.exact_type_sql()),
                 ),
             };
             columns.push(quoted(&column.name));

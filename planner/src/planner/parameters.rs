@@ -8,8 +8,9 @@ use datafusion::logical_expr::utils::merge_schema;
 use datafusion::logical_expr::{Expr as BoundExpr, ExprSchemable as _, LogicalPlan, Operator};
 use rainstorm_binder::bind::bind_query;
 use rainstorm_binder::context::{QueryContext, Session};
-use rainstorm_binder::resolve::{labelled_field, resolve_with_parameters};
+use rainstorm_binder::resolve::resolve_with_parameters;
 use rainstorm_catalog::Column;
+use rainstorm_core::postgres::label::Label;
 use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use rainstorm_functions::any_function;
 use rainstorm_optimizer::query;
@@ -25,7 +26,7 @@ use super::{Planner, ScriptPlanner};
 type Types = BTreeMap<usize, Field>;
 
 impl Planner {
-    /// Like [`parameter_types`](Self::parameter_types). The fields have the labels of UUID and JSON.
+    /// Like [`parameter_types`](Self::parameter_types). The fields have the labels of their SQL types.
     #[doc(hidden)]
     #[must_use]
     pub fn parameter_fields(&self, session: Session, script: &Script) -> BTreeMap<usize, Field> {
@@ -124,16 +125,27 @@ fn of_assigned(expr: &Expr, column: &Column, types: &mut Types) {
     if let Expr::Value(value) = expr
         && let Value::Placeholder(name) = &value.value
     {
-        add(types, &labelled_field(column).with_name(name));
+        add(types, &column.labelled_field().with_name(name));
     }
 }
 
 fn of_query(context: QueryContext<'_>, query: &Query, types: &mut Types) {
-    let Ok((query, labelled)) = resolve_with_parameters(context, query) else { return };
-    for parameter in &labelled {
+    let Ok((query, resolved)) = resolve_with_parameters(context, query) else { return };
+    // Binding knows the exact Arrow types, but no others.
+    let is_labelled = |parameter: &&Field| {
+        let sql_type = Label::type_of(parameter);
+        sql_type.is_logical() || sql_type.leaf().is_oid()
+    };
+    resolved.iter().filter(is_labelled).for_each(|parameter| add(types, parameter));
+    if let Ok(plan) = bind_query(context, &query) {
+        of_plan(&plan, types);
+    }
+    for parameter in &resolved {
         add(types, parameter);
     }
-    let Ok(plan) = bind_query(context, &query) else { return };
+}
+
+fn of_plan(plan: &LogicalPlan, types: &mut Types) {
     let mut note = |node: &LogicalPlan, expr: &BoundExpr| {
         if let Some((BoundExpr::Placeholder(parameter), data_type)) = typed(node, expr) {
             add(types, &Field::new(&parameter.id, data_type, true));

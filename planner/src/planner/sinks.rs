@@ -10,6 +10,7 @@ use rainstorm_catalog::{
     TableDefinition, relation_sql,
 };
 use rainstorm_core::connector::{SINK_DEAD_LETTER_TABLE, named};
+use rainstorm_core::sql_type::{SqlType, stored_digits};
 use rainstorm_optimizer::steps::{JobPlan, PipelineStep, Step, ViewAction};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
 use rainstorm_parser::parse;
@@ -73,6 +74,12 @@ impl ScriptPlanner<'_> {
             Some(message) => self.push(Step::Warning { message }),
             None => self.warn_of_other_rows(&sink, &job.graph),
         }
+        if sink.table.sink_target().is_some_and(|target| target.has_millis) {
+            let message = format!(
+                "{sink} writes times with only milliseconds, because its format has no more"
+            );
+            self.push(Step::Warning { message });
+        }
         self.warn_of_job(&sink.table, job);
         Ok(())
     }
@@ -99,12 +106,23 @@ impl ScriptPlanner<'_> {
         let letters = create.options.iter().filter(|it| it.key == SINK_DEAD_LETTER_TABLE.key);
         let letters = letters.filter_map(|option| self.session.catalog.relation(&option.value));
         record.relations.extend(letters.map(|table| table.name().to_owned()));
-        for (takes_changes, key) in
-            [true, false].into_iter().flat_map(|it| keys.iter().map(move |key| (it, key)))
+        let has_micros = view.table.columns.iter().any(|column| {
+            matches!(column.sql_type.leaf(), SqlType::Time(_))
+                && stored_digits(&column.data_type) > Some(3)
+        });
+        let forms = [(true, false), (true, true), (false, false), (false, true)].into_iter();
+        let forms = forms.filter(|(_, has_millis)| has_micros || !has_millis);
+        for ((takes_changes, has_millis), key) in
+            forms.flat_map(|form| keys.iter().map(move |key| (form, key)))
         {
-            let attempt = self.target_of(create, &view.table, key).and_then(|target| {
+            let attempt = self.target_of(create, &view.table, key, has_millis).and_then(|target| {
                 let mut table = TableDefinition::clone(&view.table);
-                table.set_sink_target(&SinkTarget { is_key_declared, takes_changes, ..target });
+                table.set_sink_target(&SinkTarget {
+                    is_key_declared,
+                    takes_changes,
+                    has_millis,
+                    ..target
+                });
                 let sink = MaterializedView { table: Arc::new(table), ..view.clone() }
                     .with_record(&record);
                 self.checked_job(&sink, create.name.span).map(|job| (sink, job))
@@ -169,11 +187,18 @@ impl ScriptPlanner<'_> {
         create: &CreateSink,
         sink: &TableDefinition,
         key: &[String],
+        has_millis: bool,
     ) -> Result<SinkTarget, SqlErrors> {
         let ident = |name: &String| Ident::with_span(create.name.span, name);
         let column = |column: &rainstorm_catalog::Column| {
-            let (data_type, declared) = (column.data_type.clone(), column.declared.clone());
-            let kind = ColumnClauseKind::Physical { data_type, declared, nullable: true };
+            let mut column = column.clone();
+            rainstorm_catalog::convert_for_target(&mut column, has_millis);
+            let declared = column.exact_type_sql();
+            let kind = ColumnClauseKind::Physical {
+                data_type: column.data_type,
+                declared,
+                nullable: true,
+            };
             ColumnClause { name: ident(&column.name), kind, comment: None }
         };
         let table = CreateTable {

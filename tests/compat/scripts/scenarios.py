@@ -680,6 +680,37 @@ class Migrations(Scenario):
         return {"people": query("SELECT * FROM people")}
 
 
+class ExactTypes(Scenario):
+    """The `char(n)`, `time`, `varchar` and `jsonb` key of a table, and a view that has them too."""
+
+    crashes = True
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql(f"""{PostgresDialect.dialect}
+            CREATE TABLE t (j jsonb PRIMARY KEY, c char(4), at time(4), v varchar, a varchar(2)[]);
+            INSERT INTO t VALUES ('1.0', 'ab ', '10:00:00.12345', 'v', '{{a}}');
+            CREATE MATERIALIZED VIEW latest AS SELECT c, max(at) AS at FROM t GROUP BY c""")
+
+    def stored_checks(self) -> dict[str, Command]:
+        return {
+            "rows": query(f"""{PostgresDialect.dialect}
+                SELECT j, concat(c, '.') AS c, at::text, pg_typeof(v)::text, a::text FROM t"""),
+            "latest": query(f"""{PostgresDialect.dialect}
+                SELECT concat(c, '.') AS c, at::text FROM latest"""),
+        }
+
+    def commands(self) -> list[Command]:
+        rows = "('1.00', 'x', NULL), ('2', 'ab  ', '11:00:00.00005')"
+        insert = f"INSERT INTO t (j, c, at) VALUES {rows} ON CONFLICT DO NOTHING"
+        return [query(f"{PostgresDialect.dialect} {insert}")]
+
+    def settle(self, cluster: Cluster) -> None:
+        """A read of the view waits for its changes."""
+
+    def final_checks(self) -> dict[str, Command]:
+        return self.stored_checks()
+
+
 class ResilientViews(Scenario):
     """A view with errors, two recursive views, and an aggregate that lacks earlier rows."""
 
@@ -1274,6 +1305,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         LargeGroups("large_groups"),
         DividedViews("divided_views"),
         DroppedTables("dropped_tables"),
+        ExactTypes("exact_types"),
         Dialects("dialects", semantics.PINNED),
         Bounded("bounded", jobs.BOUNDED, resumes_itself=True),
         ThreeMasters("three_masters", [jobs.GROUP_BY]),

@@ -290,6 +290,7 @@ impl Client {
         self.block.has_written |= !reads && !sql.is_query();
         Ok(match Cursor::open(execution, &mut self.out).await? {
             Opened::Rows(mut cursor) => {
+                cursor.has_iso_intervals = Settings::has_iso_intervals(&self.session);
                 cursor.columns = without_values(cursor.columns, sql, values)?;
                 self.notices.about_names(sql, &cursor.columns, &self.session, &mut self.out)?;
                 // An unbounded INSERT returns the id of its job, as a query would.
@@ -368,9 +369,13 @@ impl Prepared {
         if described.as_ref().is_none_or(|described| *described == types_of(columns)) {
             return Ok(());
         }
-        // Drivers prepare the statement again if they see this message.
+        // Drivers prepare the statement again if they see this message, or this reason.
         let message = "cached plan must not change result type";
-        Err(StatementError::new(sql_state::FEATURE_NOT_SUPPORTED, message))
+        let reason = Some(sql_state::Reason::StalePlan);
+        Err(StatementError {
+            reason,
+            ..StatementError::new(sql_state::FEATURE_NOT_SUPPORTED, message)
+        })
     }
 }
 

@@ -9,7 +9,7 @@ use rainstorm_sql_service::sql_state;
 
 use super::{Client, Following, Prepared, Started};
 use crate::command::Command;
-use crate::value::{Encoder, Type, decode};
+use crate::value::{Encoder, Style, Type, decode};
 
 impl Client {
     pub(super) async fn start_named(
@@ -110,7 +110,12 @@ impl Client {
         })?;
         let value = |(index, of): (usize, &Type)| {
             let own = Type::of_field(cursor.columns.schema.field(index));
-            let encoder = Encoder::new(row.column(index), own, false, cursor.columns.zone)?;
+            let encoder = Encoder::new(
+                row.column(index),
+                own,
+                false,
+                Style { zone: cursor.columns.zone, has_iso_intervals: false },
+            )?;
             let mut text = BytesMut::new();
             let is_value = encoder.write(0, &mut text);
             decode(*of, is_value.then_some(&text[..]), false).ok_or_else(|| {

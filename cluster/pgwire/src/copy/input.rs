@@ -4,12 +4,15 @@
 //! them with one commit, so a COPY writes all of its rows or none.
 
 use std::borrow::Cow;
-use std::fmt::Write as _;
 
 use arrow::array::RecordBatch;
+use arrow::datatypes::Field;
 use pgwire::messages::PgWireFrontendMessage as Frontend;
 use pgwire::messages::copy::CopyInResponse;
+use rainstorm_core::postgres::label::Label;
+use rainstorm_core::semantics::{Dialect, Semantics};
 use rainstorm_core::time::Zone;
+use rainstorm_formats::json_text;
 use rainstorm_formats::saved::{SavedText, regular_form};
 use rainstorm_sql_service::service::error::{Result, StatementError};
 use rainstorm_sql_service::service::rows::Output;
@@ -17,7 +20,6 @@ use rainstorm_sql_service::service::session::Session;
 use rainstorm_sql_service::sql_state;
 use tokio::task::block_in_place;
 
-use super::super::value::to_json;
 use super::super::wire::{Writer, violation};
 use super::Format;
 use super::binary::{self, Next};
@@ -44,8 +46,7 @@ pub(crate) struct Import {
     /// Prepares the client's bytes. `None` until their beginning has been examined.
     text: Option<Box<SavedText>>,
     layout: Box<Layout>,
-    /// The zone of the instants that have no offset.
-    zone: Zone,
+    semantics: Semantics,
     /// The data that has not been converted, the number of its first line, and the length at which
     /// the next part is due.
     data: Vec<u8>,
@@ -71,12 +72,13 @@ impl Import {
         out.send(&CopyInResponse::new(code as i8, width as i16, vec![code; width]))?;
         out.flush().await?;
         let (format, data) = (format.clone(), Vec::new());
+        let dialect = if session.is_postgres() { Dialect::Postgres } else { Dialect::Default };
         Ok(Self {
             target,
             format,
             text: None,
             layout: Box::default(),
-            zone,
+            semantics: Semantics { dialect, zone, ..Semantics::default() },
             data,
             line: 1,
             due_bytes: PART_BYTES,
@@ -114,19 +116,19 @@ impl Import {
         Ok(Some(self))
     }
 
+    /// Converts the data. Unless it `is_complete`, its last record stays.
+    fn take_rows(&mut self, is_complete: bool) -> Result<RecordBatch> {
+        self.prepare(is_complete)?;
+        let columns = self.target.columns.iter();
+        let mut columns: Vec<_> =
+            columns.map(|column| ColumnValues::new(column, self.semantics)).collect();
+        self.convert(is_complete, &mut columns)?;
+        self.batch_of(columns)
+    }
+
     /// Converts the data, and adds its rows to the file.
     async fn stage(&mut self, is_complete: bool, session: &Session) -> Result<&mut Staged> {
-        let rows = block_in_place(|| {
-            self.prepare(is_complete)?;
-            let mut columns: Vec<_> = self
-                .target
-                .columns
-                .iter()
-                .map(|column| ColumnValues::new(&column.data_type))
-                .collect();
-            self.convert(is_complete, &mut columns)?;
-            self.batch_of(columns)
-        })?;
+        let rows = block_in_place(|| self.take_rows(is_complete))?;
         let staged = match self.staged.take() {
             Some(staged) => staged,
             None => Box::new(Staged::create(session).await?),
@@ -138,9 +140,9 @@ impl Import {
 
     async fn write(mut self, session: &mut Session, out: &mut Writer) -> Result<()> {
         let (script, file) = if self.staged.is_none() && self.data.len() < PART_BYTES {
-            let mut lines = String::new();
-            block_in_place(|| self.prepare(true).and_then(|()| self.convert(true, &mut lines)))?;
-            (self.target.insert_lines(&lines), None)
+            let lines =
+                block_in_place(|| Ok::<_, StatementError>(json_text(&self.take_rows(true)?)?))?;
+            (self.target.insert_lines(&String::from_utf8_lossy(&lines)), None)
         } else {
             let file = self.stage(true, session).await?.finish().await?;
             (self.target.insert_file(&file), Some(file))
@@ -187,8 +189,7 @@ impl Import {
         Ok(())
     }
 
-    /// Converts the data. Unless it `is_complete`, its last record stays.
-    fn convert(&mut self, is_complete: bool, rows: &mut impl Rows) -> Result<()> {
+    fn convert(&mut self, is_complete: bool, rows: &mut [ColumnValues]) -> Result<()> {
         if self.format.is_binary {
             return self.convert_binary(is_complete, rows);
         }
@@ -213,7 +214,6 @@ impl Import {
                 written.map_err(|error| self.hinted(error))?;
                 self.count += 1;
             }
-            rows.end_record();
             (self.line, converted) = (records.line, length - records.unread_bytes());
         }
         self.advance(converted)
@@ -221,14 +221,17 @@ impl Import {
 
     /// Converts data in the binary format, in which a row counts as a line. Its header and its end
     /// marker stay in the data.
-    fn convert_binary(&mut self, is_complete: bool, rows: &mut impl Rows) -> Result<()> {
+    fn convert_binary(&mut self, is_complete: bool, rows: &mut [ColumnValues]) -> Result<()> {
         let width = self.target.columns.len();
         self.layout.places = (0..width).map(Some).collect();
         let types: Vec<_> = self
             .target
             .columns
             .iter()
-            .map(|it| Type::of_column(&it.declared, &it.data_type))
+            .map(|column| {
+                Label::new(&column.sql_type).attach(&Field::new("", column.data_type.clone(), true))
+            })
+            .map(|field| Type::of_field(&field))
             .collect();
         let malformed = |line, reason: &str| {
             StatementError::new(
@@ -271,7 +274,6 @@ impl Import {
             };
             let fields = fields.into_iter().zip(&types).zip(&self.target.columns).map(text);
             self.write_row(&fields.collect::<Result<_>>()?, line, rows)?;
-            rows.end_record();
             (line, converted) = (line + 1, self.data.len() - rest.len());
         }
         (self.count, self.line) = (line as u64 - 1, line);
@@ -311,7 +313,7 @@ impl Import {
         }
     }
 
-    fn write_row(&self, fields: &Fields<'_>, line: usize, rows: &mut impl Rows) -> Result<()> {
+    fn write_row(&self, fields: &Fields<'_>, line: usize, rows: &mut [ColumnValues]) -> Result<()> {
         for (index, column) in self.target.columns.iter().enumerate() {
             let error = |state, reason: &str| {
                 let message =
@@ -323,16 +325,18 @@ impl Import {
                 self.layout.places[index].map(|place| fields.get(place).ok_or_else(missing));
             let Some(Some(text)) = field.transpose()? else {
                 if column.is_nullable {
-                    rows.add_null(index);
+                    rows[index].push(None, line);
                     continue;
                 }
                 return Err(error(sql_state::NOT_NULL_VIOLATION, "the value cannot be NULL"));
             };
-            let mut add = |text: &str| rows.add((index, column), text, line, self.zone);
+            let mut add = |text: &str| rows[index].push(Some(text), line);
             let repaired = || regular_form(&column.data_type, text).filter(|_| self.is_sheet());
             add(text).or_else(|| add(&repaired()?)).ok_or_else(|| {
-                let reason =
-                    format!("'{text:.SHOWN_CHARACTERS$}' is not a valid {}", column.declared);
+                let reason = format!(
+                    "'{text:.SHOWN_CHARACTERS$}' is not a valid {}",
+                    column.sql_type.sql(&column.data_type)
+                );
                 error(sql_state::INVALID_TEXT, &reason)
             })?;
         }
@@ -354,56 +358,6 @@ impl Import {
         let columns: Vec<_> =
             (1..).zip(&self.target.columns).zip(columns).map(array).collect::<Result<_>>()?;
         Ok(RecordBatch::try_from_iter_with_nullable(columns)?)
-    }
-}
-
-/// Takes the values of each row, in the order of their columns.
-trait Rows {
-    /// Returns `None`, and adds nothing, if the value is invalid.
-    fn add(&mut self, column: (usize, &Column), text: &str, line: usize, zone: Zone) -> Option<()>;
-
-    fn add_null(&mut self, column: usize);
-
-    /// Ends a record, which has no values if it is a header or blank.
-    fn end_record(&mut self) {}
-}
-
-impl Rows for Vec<ColumnValues> {
-    fn add(
-        &mut self,
-        (index, _): (usize, &Column),
-        text: &str,
-        line: usize,
-        zone: Zone,
-    ) -> Option<()> {
-        self[index].push(text, line, zone)
-    }
-
-    fn add_null(&mut self, column: usize) {
-        self[column].push_null();
-    }
-}
-
-/// JSON lines. A header becomes a blank line, so that the errors of the JSON format count it.
-impl Rows for String {
-    fn add(
-        &mut self,
-        (index, column): (usize, &Column),
-        text: &str,
-        _: usize,
-        zone: Zone,
-    ) -> Option<()> {
-        let json = to_json(&column.data_type, text, zone)?;
-        write!(self, "{}\"{}\":{json}", if index == 0 { '{' } else { ',' }, index + 1).ok()
-    }
-
-    fn add_null(&mut self, column: usize) {
-        // A string grows.
-        let _ = write!(self, "{}\"{}\":null", if column == 0 { '{' } else { ',' }, column + 1);
-    }
-
-    fn end_record(&mut self) {
-        self.push_str(if self.is_empty() || self.ends_with('\n') { "\n" } else { "}\n" });
     }
 }
 

@@ -24,7 +24,7 @@ pub(crate) async fn send(mut cursor: Cursor, format: &Format, out: &mut Writer) 
     }
     let mut sent = 0;
     while let Some(rows) = cursor.next_rows(u64::MAX, out).await? {
-        let encoders = layout.encoders(&rows, &columns)?;
+        let encoders = layout.encoders(&rows, cursor.style())?;
         for row in 0..rows.num_rows() {
             if format.is_binary {
                 out.send_with(b'd', |data| {

@@ -3,6 +3,9 @@
 use arrow::array::{AsArray as _, RecordBatch};
 use arrow::compute::cast;
 use arrow::datatypes::DataType;
+use rainstorm_core::postgres::label::Label;
+use rainstorm_core::sql_type::SqlType;
+use rainstorm_functions::values::TextColumn;
 use rainstorm_planner::error::SqlErrorCode;
 use rainstorm_planner::prepared::StatementText;
 use rainstorm_planner::types::identifier_sql;
@@ -34,12 +37,24 @@ pub(super) struct Target {
 #[derive(Clone)]
 pub(super) struct Column {
     pub(super) name: String,
-    /// The SQL of its type.
-    pub(super) declared: String,
+    pub(super) sql_type: SqlType,
     pub(super) data_type: DataType,
     pub(super) is_nullable: bool,
     pub(super) has_default: bool,
     is_always_generated: bool,
+}
+
+impl Column {
+    /// Returns the type in which its values reach the INSERT, which applies the modifiers of its own type.
+    /// Neither JSON nor Parquet has our intervals.
+    fn staged_type(&self) -> String {
+        let parsed = TextColumn::parsed_type(&self.data_type);
+        match SqlType::of_arrow(&parsed) {
+            SqlType::Interval => "STRING".to_owned(),
+            _ if self.sql_type.is_logical() => self.sql_type.sql(&parsed),
+            plain => plain.exact_sql(&parsed),
+        }
+    }
 }
 
 impl Target {
@@ -52,7 +67,12 @@ impl Target {
         let insert = statement(&format!("INSERT INTO {table} ({names}) VALUES ({values})"))?;
         let mut types = session.parameter_types(&insert).await?;
         let writable = (1..).zip(described).filter_map(|(number, column)| {
-            Some(Column { data_type: types.remove(&number)?.data_type().clone(), ..column })
+            let field = types.remove(&number)?;
+            Some(Column {
+                sql_type: Label::type_of(&field),
+                data_type: field.data_type().clone(),
+                ..column
+            })
         });
         let all = Self { table, columns: writable.collect(), is_listed: false };
         if all.columns.is_empty() {
@@ -94,12 +114,11 @@ impl Target {
     }
 
     fn script(&self, options: &str) -> String {
-        let column = |(key, it): (usize, &Column)| match it.data_type {
-            // Neither format has intervals.
-            DataType::Interval(_) => {
-                (format!("`{key}` STRING"), format!("CAST(`{key}` AS INTERVAL)"))
-            }
-            _ => (format!("`{key}` {}", it.declared), format!("`{key}`")),
+        let column = |(key, column): (usize, &Column)| {
+            let is_interval = column.sql_type == SqlType::Interval;
+            let value =
+                if is_interval { format!("CAST(`{key}` AS INTERVAL)") } else { format!("`{key}`") };
+            (format!("`{key}` {}", column.staged_type()), value)
         };
         let is_given = self.columns.iter().any(|column| column.is_always_generated);
         let overriding = if is_given { " OVERRIDING SYSTEM VALUE" } else { "" };
@@ -115,7 +134,7 @@ impl Target {
     }
 }
 
-/// Returns all columns of a table, without their Arrow types.
+/// Returns all columns of a table, without their types.
 async fn describe(table: &str, session: &mut Session) -> Result<Vec<Column>> {
     let mut execution = session.execute(&statement(&format!("DESCRIBE {table}"))?, &[]).await?;
     let mut columns = Vec::new();
@@ -129,13 +148,13 @@ async fn describe(table: &str, session: &mut Session) -> Result<Vec<Column>> {
 
 fn columns_of(rows: &RecordBatch) -> Result<Vec<Column>> {
     let values = |name, to| cast(rows.column(rows.schema_ref().index_of(name)?), to);
-    let (names, types) = (values("name", &DataType::Utf8)?, values("type", &DataType::Utf8)?);
+    let names = values("name", &DataType::Utf8)?;
     let nullable = values("null", &DataType::Boolean)?;
     // DESCRIBE leaves out a column that is empty.
     let extras = values("extras", &DataType::Utf8).ok();
     let column = |row| Column {
         name: names.as_string::<i32>().value(row).to_owned(),
-        declared: types.as_string::<i32>().value(row).to_owned(),
+        sql_type: SqlType::Other,
         data_type: DataType::Null,
         is_nullable: nullable.as_boolean().value(row),
         is_always_generated: extras.iter().any(|extras| {

@@ -159,7 +159,7 @@ mod tests {
             let bytes: Vec<u8> =
                 (0..length).map(|_| alphabet[random.random_range(0..alphabet.len())]).collect();
             for element in SCALARS {
-                let of = Type { element, is_array: random.random(), is_trimmed: false };
+                let of = Type { is_array: random.random(), ..Type::new(element) };
                 decoded += usize::from(decode(of, Some(&bytes), random.random()).is_some());
             }
         }

@@ -27,6 +27,13 @@ use super::{JSONB, JSONB_VERSION, Type, UUID, numeric};
 /// Writes the value of a row that is not NULL.
 type Writer = Box<dyn Fn(usize, &mut BytesMut) + Send + Sync>;
 
+/// The settings of a session that decide the texts of values.
+#[derive(Clone, Copy)]
+pub(crate) struct Style {
+    pub(crate) zone: Zone,
+    pub(crate) has_iso_intervals: bool,
+}
+
 /// The values of one column of a batch. Whatever can fail does so when it is created, so that a row
 /// is never sent in part.
 pub(crate) struct Encoder {
@@ -35,9 +42,10 @@ pub(crate) struct Encoder {
 }
 
 impl Encoder {
-    pub(crate) fn new(values: &ArrayRef, of: Type, is_binary: bool, zone: Zone) -> Result<Self> {
+    pub(crate) fn new(values: &ArrayRef, of: Type, is_binary: bool, style: Style) -> Result<Self> {
+        let zone = style.zone;
         let writer = match of.element.kind {
-            _ if of.is_array => arrays(values, of, is_binary, zone)?,
+            _ if of.is_array => arrays(values, of, is_binary, style)?,
             _ if values.data_type().is_nested() => strings(json(values, zone)?),
             _ if of.element == UUID && is_binary => uuids(values)?,
             _ if of.element == JSONB && is_binary => {
@@ -47,6 +55,7 @@ impl Encoder {
                     text(row, out);
                 })
             }
+            _ if of.padded_length > 0 => padded(as_strings(values)?, of.padded_length),
             ValueType::Boolean => booleans(values, is_binary)?,
             ValueType::SmallInt | ValueType::Int | ValueType::BigInt => {
                 let size = of.element.size as usize;
@@ -74,7 +83,7 @@ impl Encoder {
             }
             ValueType::Timestamp => timestamps(values, is_binary, None)?,
             ValueType::Instant => timestamps(values, is_binary, Some(zone))?,
-            ValueType::Interval => intervals(values, is_binary)?,
+            ValueType::Interval => intervals(values, is_binary, style)?,
         };
         Ok(Self { nulls: values.logical_nulls(), writer })
     }
@@ -129,6 +138,13 @@ fn either<T: ArrowPrimitiveType>(
 
 fn strings(values: StringViewArray) -> Writer {
     Box::new(move |row, out| out.put_slice(values.value(row).as_bytes()))
+}
+
+fn padded(values: StringViewArray, length: usize) -> Writer {
+    Box::new(move |row, out| {
+        out.put_slice(values.value(row).as_bytes());
+        out.put_bytes(b' ', length.saturating_sub(values.value(row).chars().count()));
+    })
 }
 
 fn booleans(values: &ArrayRef, is_binary: bool) -> Result<Writer> {
@@ -215,7 +231,9 @@ fn timestamps(values: &ArrayRef, is_binary: bool, zone: Option<Zone>) -> Result<
     )
 }
 
-fn intervals(values: &ArrayRef, is_binary: bool) -> Result<Writer> {
+fn intervals(values: &ArrayRef, is_binary: bool, style: Style) -> Result<Writer> {
+    let write =
+        if style.has_iso_intervals { time::write_iso_interval } else { time::write_interval };
     let is_duration = matches!(values.data_type(), DataType::Duration(_));
     let values = if is_duration { intervals_in_days(values) } else { Ok(Arc::clone(values)) };
     let values =
@@ -228,7 +246,7 @@ fn intervals(values: &ArrayRef, is_binary: bool) -> Result<Writer> {
             out.put_i32(it.days);
             out.put_i32(it.months);
         },
-        |it, out| time::write_interval(out, it.months, it.days, it.nanoseconds / 1000),
+        move |it, out| write(out, it.months, it.days, it.nanoseconds / 1000),
     )
 }
 
@@ -259,7 +277,7 @@ fn with_string_keys(data_type: &DataType) -> DataType {
     }
 }
 
-fn arrays(values: &ArrayRef, of: Type, is_binary: bool, zone: Zone) -> Result<Writer> {
+fn arrays(values: &ArrayRef, of: Type, is_binary: bool, style: Style) -> Result<Writer> {
     let values = match values.data_type() {
         DataType::LargeList(field) | DataType::FixedSizeList(field, _) => {
             cast(values, &DataType::List(Arc::clone(field)))?
@@ -273,7 +291,7 @@ fn arrays(values: &ArrayRef, of: Type, is_binary: bool, zone: Zone) -> Result<Wr
     // A slice of a batch shares the elements of the whole batch.
     let (first, last) = (offsets[0] as usize, offsets[lists.len()] as usize);
     let elements = lists.values().slice(first, last - first);
-    let elements = Encoder::new(&elements, Type { is_array: false, ..of }, is_binary, zone)?;
+    let elements = Encoder::new(&elements, Type { is_array: false, ..of }, is_binary, style)?;
     Ok(Box::new(move |row, out| {
         let range = offsets[row] as usize - first..offsets[row + 1] as usize - first;
         if !is_binary {

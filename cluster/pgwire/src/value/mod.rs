@@ -2,20 +2,19 @@
 
 mod decode;
 mod encode;
-mod json;
 mod numeric;
 
 use std::fmt;
 
 use arrow::datatypes::{DataType, Field};
-use rainstorm_core::postgres::label::{Label, LabelledType};
+use rainstorm_core::postgres::label::Label;
 use rainstorm_core::postgres::time;
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_planner::prepared::{Value, ValueType};
 use rainstorm_sql_service::service::error::{Result, StatementError};
 
 pub(super) use self::decode::{binary_text, decode};
-pub(super) use self::encode::Encoder;
-pub(super) use self::json::to_json;
+pub(super) use self::encode::{Encoder, Style};
 use super::wire::violation;
 
 /// A type that is not an array.
@@ -46,6 +45,7 @@ const JSON: Scalar = scalar("json", [114, 199], -1, ValueType::String);
 const JSONB: Scalar = scalar("jsonb", [3802, 3807], -1, ValueType::String);
 const UUID: Scalar = scalar("uuid", [2950, 2951], 16, ValueType::String);
 const VARCHAR: Scalar = scalar("varchar", [1043, 1015], -1, ValueType::String);
+const BPCHAR: Scalar = scalar("char", [1042, 1014], -1, ValueType::String);
 const NAME: Scalar = scalar("name", [19, 1003], -1, ValueType::String);
 const BYTEA: Scalar = scalar("bytea", [17, 1001], -1, ValueType::Bytes);
 const DATE: Scalar = scalar("date", [1082, 1182], 4, ValueType::Date);
@@ -78,7 +78,7 @@ const SCALARS: [Scalar; 21] = [
     JSONB,
     UUID,
     VARCHAR,
-    scalar("char", [1042, 1014], -1, ValueType::String),
+    BPCHAR,
     NAME,
 ];
 /// The ids with which a client leaves the type of a parameter open.
@@ -91,15 +91,17 @@ pub(crate) struct Type {
     is_array: bool,
     /// Whether a decimal is sent without trailing zeros.
     is_trimmed: bool,
+    /// The length to which a `char(n)` is padded.
+    padded_length: usize,
 }
 
 impl Type {
     /// The type of a parameter that nothing determines. Clients see it as text.
-    pub(super) const UNKNOWN: Self = Self {
-        element: Scalar { kind: ValueType::Unknown, ..TEXT },
-        is_array: false,
-        is_trimmed: false,
-    };
+    pub(super) const UNKNOWN: Self = Self::new(Scalar { kind: ValueType::Unknown, ..TEXT });
+
+    const fn new(element: Scalar) -> Self {
+        Self { element, is_array: false, is_trimmed: false, padded_length: 0 }
+    }
 
     pub(super) fn of_oid(oid: u32) -> Result<Self> {
         if OPEN_OIDS.contains(&oid) {
@@ -110,7 +112,7 @@ impl Type {
             StatementError::unsupported(&format!("a parameter of the type with id {oid}"))
                 .with_hint("send it as a string")
         })?;
-        Ok(Self { element, is_array: element.array_oid == oid, is_trimmed: false })
+        Ok(Self { is_array: element.array_oid == oid, ..Self::new(element) })
     }
 
     /// Returns the type that holds values of an Arrow type. Rows, maps and arrays of nested values
@@ -143,32 +145,27 @@ impl Type {
             nested if nested.is_nested() => JSON,
             _ => TEXT,
         };
-        Self { element, is_array: false, is_trimmed: false }
-    }
-
-    /// Returns the type of a column of a table.
-    pub(super) fn of_column(declared: &str, data_type: &DataType) -> Self {
-        use LabelledType::{Json, Jsonb, Uuid};
-        let name = declared.trim_start_matches("ARRAY<").trim_end_matches('>');
-        let element = [Uuid, Json, Jsonb].into_iter().find(|known| known.name() == name);
-        Self::of_field(&Label { element, ..Label::default() }.attach(&Field::new(
-            "",
-            data_type.clone(),
-            true,
-        )))
+        Self::new(element)
     }
 
     /// Returns the type of a column of a result.
     pub(super) fn of_field(field: &Field) -> Self {
         let plain = Self::of_arrow(field.data_type());
-        let element = match (plain.element, Label::of(field).element) {
-            (NUMERIC, Some(LabelledType::Numeric)) => return Self { is_trimmed: true, ..plain },
-            (INT8, Some(LabelledType::Oid)) => OID,
-            (TEXT, Some(LabelledType::Name)) => NAME,
-            (TEXT, Some(LabelledType::Uuid)) => UUID,
-            (TEXT, Some(LabelledType::Json)) => JSON,
-            (TEXT, Some(LabelledType::Jsonb)) => JSONB,
-            (TEXT, Some(LabelledType::Varchar)) => VARCHAR,
+        let element = match (plain.element, Label::of(field).element()) {
+            (NUMERIC, Some(SqlType::Numeric)) => return Self { is_trimmed: true, ..plain },
+            (INT8, Some(SqlType::Oid)) => OID,
+            (TEXT, Some(SqlType::Name)) => NAME,
+            (TEXT, Some(SqlType::Uuid)) => UUID,
+            (TEXT, Some(SqlType::Json)) => JSON,
+            (TEXT, Some(SqlType::Jsonb)) => JSONB,
+            (TEXT, Some(SqlType::Varchar(_))) => VARCHAR,
+            (TEXT, Some(SqlType::Bpchar(length))) => {
+                return Self {
+                    element: BPCHAR,
+                    padded_length: length.unwrap_or(0) as usize,
+                    ..plain
+                };
+            }
             (element, _) => element,
         };
         Self { element, ..plain }
@@ -186,10 +183,11 @@ impl Type {
     pub(super) fn modifier(self, field: &Field) -> i32 {
         const HEADER_BYTES: i32 = 4;
         match *field.data_type() {
-            _ if self.element == VARCHAR
-                && let Some(length) = Label::of(field).length =>
-            {
+            _ if let Some(length) = Label::of(field).element().and_then(SqlType::length) => {
                 i32::try_from(length).map_or(-1, |length| length.saturating_add(HEADER_BYTES))
+            }
+            _ if let Some(digits) = Label::of(field).element().and_then(SqlType::digits) => {
+                digits as i32
             }
             DataType::Decimal128(precision, scale @ 0..) if !self.is_trimmed => {
                 (i32::from(precision) << 16 | i32::from(scale)) + HEADER_BYTES

@@ -53,6 +53,8 @@ pub const INTERNAL_ERROR: &str = "XX000";
 pub enum Reason {
     /// A subscription cannot continue from its position, and must start again with a snapshot.
     SnapshotRequired,
+    /// The columns of a prepared statement have changed, so it must be prepared again.
+    StalePlan,
 }
 
 impl Reason {
@@ -61,6 +63,8 @@ impl Reason {
     pub fn name(self) -> &'static str {
         match self {
             Self::SnapshotRequired => "snapshot_required",
+            // Drivers know this routine of PostgreSQL.
+            Self::StalePlan => "RevalidateCachedQuery",
         }
     }
 

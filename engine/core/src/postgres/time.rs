@@ -80,3 +80,34 @@ pub fn write_interval(out: &mut impl Write, months: i32, days: i32, micros: i64)
     write!(out, "{separator}{}", if micros > 0 { plus } else { "" })?;
     write_time(out, micros)
 }
+
+/// Writes an interval as an ISO 8601 duration, such as `P1Y2M3DT4H5M6.5S`.
+pub fn write_iso_interval(
+    out: &mut impl Write,
+    months: i32,
+    days: i32,
+    micros: i64,
+) -> fmt::Result {
+    out.write_char('P')?;
+    for (count, unit) in [(months / 12, 'Y'), (months % 12, 'M'), (days, 'D')] {
+        if count != 0 {
+            write!(out, "{count}{unit}")?;
+        }
+    }
+    if micros == 0 {
+        return out.write_str(if months == 0 && days == 0 { "T0S" } else { "" });
+    }
+    out.write_char('T')?;
+    for (count, unit) in [(micros / SECOND / 3600, 'H'), (micros / SECOND / 60 % 60, 'M')] {
+        if count != 0 {
+            write!(out, "{count}{unit}")?;
+        }
+    }
+    let rest = (micros % (60 * SECOND)).abs();
+    if rest == 0 {
+        return Ok(());
+    }
+    let seconds = format!("{}.{:06}", rest / SECOND, rest % SECOND);
+    let sign = if micros < 0 { "-" } else { "" };
+    write!(out, "{sign}{}S", super::number::without_trailing_zeros(&seconds))
+}

@@ -9,9 +9,9 @@ use datafusion::logical_expr::ScalarUDF;
 use rainstorm_core::postgres::time::{DAY, SECOND};
 use rainstorm_core::time::Zone;
 
-use super::date_input::instant_of;
 use super::intervals::{HOUR, MINUTE, MONTH_DAYS, interval, parts, unit_named};
 use super::row::{Instant, Local, Numeric, Row, Takes, out_of_range, strict, with_nulls};
+use crate::values::dates::instant_of;
 
 /// A microsecond as a fraction of a second, in units of the last place of a [`Numeric`].
 const MICRO: i128 = 1_000_000_000_000;

@@ -11,7 +11,7 @@ use super::row::Takes::{Float, Int, Interval, Text};
 use super::row::{Row, invalid_input, out_of_range, strict};
 
 pub(super) const MINUTE: i64 = 60 * SECOND;
-pub(super) const HOUR: i64 = 60 * MINUTE;
+pub(crate) const HOUR: i64 = 60 * MINUTE;
 pub(super) const MONTH_DAYS: i64 = 30;
 
 /// The spellings of each unit without their plural, and its months, days and microseconds.
@@ -128,7 +128,7 @@ fn quantity(number: &str, unit: &str) -> Option<[i64; 3]> {
 }
 
 /// Reads `hours:minutes[:seconds]` as microseconds.
-pub(super) fn clock(text: &str) -> Option<i64> {
+pub(crate) fn clock(text: &str) -> Option<i64> {
     let mut fields = text.split(':');
     let (hours, minutes) =
         (fields.next()?.parse::<u32>().ok()?, fields.next()?.parse::<u8>().ok()?);

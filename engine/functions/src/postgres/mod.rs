@@ -4,18 +4,16 @@
 //! call means which of them.
 
 mod arrays;
-mod date_input;
 mod dates;
 pub(crate) mod interval_input;
-mod intervals;
-mod json;
+pub(crate) mod intervals;
+pub(crate) mod json;
 mod number_pattern;
 mod numbers;
-mod output;
 mod powers;
 mod proportions;
 mod regexp;
-mod row;
+pub(crate) mod row;
 mod strings;
 pub(crate) mod variants;
 
@@ -32,14 +30,13 @@ pub(crate) const PREFIX: &str = "postgres_";
 pub(crate) fn functions() -> Vec<Arc<ScalarUDF>> {
     [
         arrays::functions(),
-        date_input::functions(),
+        crate::values::functions(),
         dates::functions(),
         interval_input::functions(),
         intervals::functions(),
         json::functions(),
         number_pattern::functions(),
         numbers::functions(),
-        output::functions(),
         powers::functions(),
         proportions::functions(),
         regexp::functions(),

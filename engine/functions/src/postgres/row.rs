@@ -23,7 +23,7 @@ use crate::udf::identified_by;
 
 /// The type of an argument.
 #[derive(Debug, Clone, Copy)]
-pub(super) enum Takes {
+pub(crate) enum Takes {
     Text,
     Texts,
     Bytes,
@@ -56,78 +56,78 @@ impl Takes {
 
 /// The arguments of one row. Each accessor needs the type that the function has declared.
 #[derive(Clone, Copy)]
-pub(super) struct Row<'a> {
-    pub(super) columns: &'a [ArrayRef],
-    pub(super) index: usize,
+pub(crate) struct Row<'a> {
+    pub(crate) columns: &'a [ArrayRef],
+    pub(crate) index: usize,
 }
 
 impl<'a> Row<'a> {
-    pub(super) fn is_null(self, argument: usize) -> bool {
+    pub(crate) fn is_null(self, argument: usize) -> bool {
         let column = &self.columns[argument];
         column.is_null(self.index) || column.data_type().is_null()
     }
 
-    pub(super) fn text(self, argument: usize) -> &'a str {
+    pub(crate) fn text(self, argument: usize) -> &'a str {
         self.columns[argument].as_string_view().value(self.index)
     }
 
-    pub(super) fn optional_text(self, argument: usize) -> Option<&'a str> {
+    pub(crate) fn optional_text(self, argument: usize) -> Option<&'a str> {
         (!self.is_null(argument)).then(|| self.text(argument))
     }
 
-    pub(super) fn texts(self, argument: usize) -> Vec<Option<&'a str>> {
+    pub(crate) fn texts(self, argument: usize) -> Vec<Option<&'a str>> {
         let lists = self.columns[argument].as_list::<i32>();
         let (texts, offsets) = (lists.values().as_string_view(), lists.value_offsets());
         let elements = offsets[self.index] as usize..offsets[self.index + 1] as usize;
         elements.map(|element| texts.is_valid(element).then(|| texts.value(element))).collect()
     }
 
-    pub(super) fn bytes(self, argument: usize) -> &'a [u8] {
+    pub(crate) fn bytes(self, argument: usize) -> &'a [u8] {
         self.columns[argument].as_binary::<i32>().value(self.index)
     }
 
-    pub(super) fn bool(self, argument: usize) -> bool {
+    pub(crate) fn bool(self, argument: usize) -> bool {
         self.columns[argument].as_boolean().value(self.index)
     }
 
-    pub(super) fn int(self, argument: usize) -> i64 {
+    pub(crate) fn int(self, argument: usize) -> i64 {
         self.columns[argument].as_primitive::<Int64Type>().value(self.index)
     }
 
-    pub(super) fn float(self, argument: usize) -> f64 {
+    pub(crate) fn float(self, argument: usize) -> f64 {
         self.columns[argument].as_primitive::<Float64Type>().value(self.index)
     }
 
     /// Returns a local time or an instant, in microseconds since 1970.
-    pub(super) fn micros(self, argument: usize) -> i64 {
+    pub(crate) fn micros(self, argument: usize) -> i64 {
         self.columns[argument].as_primitive::<TimestampMicrosecondType>().value(self.index)
     }
 
-    pub(super) fn interval(self, argument: usize) -> IntervalMonthDayNano {
+    pub(crate) fn interval(self, argument: usize) -> IntervalMonthDayNano {
         self.columns[argument].as_primitive::<IntervalMonthDayNanoType>().value(self.index)
     }
 
-    pub(super) fn zone(self, argument: usize) -> Result<Zone> {
+    pub(crate) fn zone(self, argument: usize) -> Result<Zone> {
         self.text(argument).parse().map_err(|error| exec_datafusion_err!("{error}"))
     }
 }
 
 /// Days since 1970.
-pub(super) struct Date(pub(super) i32);
+pub(crate) struct Date(pub(crate) i32);
 /// A local time in microseconds since 1970.
-pub(super) struct Local(pub(super) i64);
+pub(crate) struct Local(pub(crate) i64);
 /// An instant in microseconds since 1970.
-pub(super) struct Instant(pub(super) i64);
+pub(crate) struct Instant(pub(crate) i64);
 /// A bare `numeric`, in units of its last place.
-pub(super) struct Numeric(pub(super) i128);
+pub(crate) struct Numeric(pub(crate) i128);
 
 impl Numeric {
-    pub(super) const PRECISION: u8 = 38;
-    pub(super) const SCALE: i8 = 18;
+    pub(crate) const PRECISION: u8 = 38;
+    pub(crate) const SCALE: i8 = 18;
 }
 
 /// The result of a row.
-pub(super) trait Output: Sized + 'static {
+pub(crate) trait Output: Sized + 'static {
     fn column(values: Vec<Option<Self>>) -> ArrayRef;
 
     /// Returns its size, if that can exceed the limit for a value.
@@ -180,10 +180,10 @@ fn timestamps(values: impl Iterator<Item = Option<i64>>) -> TimestampMicrosecond
 }
 
 /// Computes the result of a row. `None` is NULL.
-pub(super) type Body<R> = fn(Row<'_>) -> Result<Option<R>>;
+pub(crate) type Body<R> = fn(Row<'_>) -> Result<Option<R>>;
 
 /// Defines a function that returns NULL if any argument is NULL.
-pub(super) fn strict<R: Output>(
+pub(crate) fn strict<R: Output>(
     name: &'static str,
     takes: &'static [Takes],
     body: Body<R>,
@@ -192,7 +192,7 @@ pub(super) fn strict<R: Output>(
 }
 
 /// Defines a function that returns NULL if one of its first `required` arguments is NULL.
-pub(super) fn with_nulls<R: Output>(
+pub(crate) fn with_nulls<R: Output>(
     name: &'static str,
     takes: &'static [Takes],
     required: usize,
@@ -215,7 +215,7 @@ pub(super) fn with_nulls<R: Output>(
 }
 
 /// Checks the size of a value in bytes, which may still grow.
-pub(super) fn check_size(bytes: usize) -> Result<()> {
+pub(crate) fn check_size(bytes: usize) -> Result<()> {
     if bytes <= MAX_LENGTH as usize {
         return Ok(());
     }
@@ -223,11 +223,11 @@ pub(super) fn check_size(bytes: usize) -> Result<()> {
 }
 
 /// Returns the error for a text that is no value of a type.
-pub(super) fn invalid_input(type_name: &str, text: &str) -> DataFusionError {
+pub(crate) fn invalid_input(type_name: &str, text: &str) -> DataFusionError {
     exec_datafusion_err!("invalid input syntax for type {type_name}: '{text:.100}'")
 }
 
-pub(super) fn out_of_range(type_name: &str) -> DataFusionError {
+pub(crate) fn out_of_range(type_name: &str) -> DataFusionError {
     exec_datafusion_err!("the value is out of range for type {type_name}")
 }
 

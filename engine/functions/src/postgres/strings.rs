@@ -13,6 +13,7 @@ use rainstorm_core::postgres::uuid::canonical_uuid;
 
 use super::row::Takes::{Bytes, Int, Text, Texts};
 use super::row::{Row, check_size, invalid_input, strict, with_nulls};
+use crate::values::fitted;
 
 /// The length of a line of Base64.
 const BASE64_LINE: usize = 76;
@@ -49,7 +50,10 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             None if row.text(0).contains('\\') => exec_err!("escapes in a bytea are not supported"),
             None => Ok(Some(row.text(0).as_bytes().to_vec())),
         }),
-        strict("postgres_fit", &[Text, Int], fit),
+        strict("postgres_fit", &[Text, Int], |row| {
+            let length = row.int(1).cast_unsigned();
+            Ok(Some(fitted(row.text(0), length, "character varying")?.to_owned()))
+        }),
         strict("postgres_enum", &[Text, Texts, Text], enum_position),
         strict("postgres_byte_length", &[Bytes], |row| Ok(Some(row.bytes(0).len() as i64))),
         strict("postgres_encode", &[Bytes, Text], encode),
@@ -78,18 +82,6 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         }),
         strict("postgres_size", &[Int], |row| Ok(Some(pretty_size(row.int(0))))),
     ]
-}
-
-/// Checks the length of a string for its column. Spaces beyond the length are dropped.
-fn fit(row: Row<'_>) -> Result<Option<String>> {
-    let (text, length) = (row.text(0), row.int(1));
-    let end = text.char_indices().nth(length as usize).map_or(text.len(), |(end, _)| end);
-    if text[end..].bytes().any(|byte| byte != b' ') {
-        return exec_err!(
-            "the value '{text:.100}' is too long for type character varying({length})"
-        );
-    }
-    Ok(Some(text[..end].to_owned()))
 }
 
 fn encode(row: Row<'_>) -> Result<Option<String>> {

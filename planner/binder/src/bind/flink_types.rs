@@ -3,10 +3,10 @@
 //! `TIME` is `TIME(0)`, binary types keep their lengths, and a TIMESTAMP literal has as many
 //! fractional digits as it is written with.
 
+use rainstorm_core::sql_type::{Length, SqlType};
 use rainstorm_functions::BINARY_LENGTH;
-use rainstorm_parser::parse::call;
 use rainstorm_parser::parse::tree::interval;
-use rainstorm_parser::types::declared_length;
+use rainstorm_parser::parse::{call, sql_type_from_text};
 use rainstorm_parser::visit::change_expressions;
 use sqlparser::ast::{DataType, Expr, Spanned, TypedString, Value, VisitMut};
 use sqlparser::tokenizer::Span;
@@ -36,11 +36,10 @@ fn of_cast(cast: &Expr, declared: &str) -> Option<Expr> {
             cast.span(),
         ))
     };
-    let name = declared.split('(').next()?;
-    match (name, declared_length(declared)) {
-        ("BINARY", Some(length)) => with(&[length; 2]),
-        ("VARBINARY", Some(length)) => with(&[0, length]),
-        ("TIME", _) => {
+    match sql_type_from_text(declared)?.1 {
+        SqlType::Bytes(Length::Fixed(length)) => with(&[length; 2]),
+        SqlType::Bytes(Length::Max(length)) => with(&[0, length]),
+        SqlType::Time(_) => {
             let digits = ["TIME", "TIME(1)", "TIME(2)"].iter().position(|it| *it == declared)?;
             truncated(cast, digits as u32)
         }

@@ -1,12 +1,13 @@
 //! Plans the values of a table's physical and metadata columns from the fields of its source.
 
-use datafusion::common::DFSchema;
+use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::Result;
 use datafusion::execution::FunctionRegistry as _;
-use datafusion::logical_expr::{Expr, ExprSchemable, cast};
+use datafusion::logical_expr::{Expr, ExprSchemable, cast, lit};
 use rainstorm_catalog::{Column, TableDefinition};
 use rainstorm_core::option::metadata_field_name;
-use rainstorm_parser::types::{input_function, with_declared_digits};
+use rainstorm_core::sql_type::SqlType;
+use rainstorm_functions::Registry;
 
 use super::{Binder, physical};
 
@@ -30,7 +31,7 @@ impl Binder<'_> {
         if let Some(function) = checking_function(table, column) {
             value = self.context.functions.udf(function)?.call(vec![value]);
         }
-        let value = with_declared_digits(value, &column.declared, self.context.functions)?;
+        let value = with_declared_digits(value, &column.sql_type, self.context.functions)?;
         Ok(if value == named { named } else { value.alias(&column.name) })
     }
 }
@@ -42,5 +43,21 @@ pub(super) fn checking_function(table: &TableDefinition, column: &Column) -> Opt
     let is_key = || {
         table.primary_key.contains(&column.name) && (table.emits_changes() || table.has_upserts())
     };
-    input_function(&column.declared).filter(|_| !is_own() && !is_key())
+    let function = match column.sql_type {
+        SqlType::Uuid => "postgres_uuid",
+        SqlType::Json => "postgres_json",
+        SqlType::Jsonb => "postgres_jsonb",
+        _ => return None,
+    };
+    (!is_own() && !is_key()).then_some(function)
+}
+
+/// Truncates a value to the precision of a `TIMESTAMP(n)`. Values of other types are unchanged.
+///
+/// # Errors
+/// If the registry lacks `date_bin`.
+pub fn with_declared_digits(value: Expr, sql_type: &SqlType, functions: &Registry) -> Result<Expr> {
+    let Some(unit) = sql_type.coarser_unit() else { return Ok(value) };
+    let width = ScalarValue::new_interval_mdn(0, 0, unit.cast_signed());
+    Ok(functions.udf("date_bin")?.call(vec![lit(width), value]))
 }

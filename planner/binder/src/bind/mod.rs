@@ -71,6 +71,7 @@ pub use self::dates::{corrected_call, name_of, second_literal};
 use self::hinted::{CurrentHint, HintedTablePlanner};
 pub use self::inherited_order::RowOrder;
 pub use self::managed::Scans;
+pub use self::metadata::with_declared_digits;
 pub use self::pinned::PinnedExpression;
 use self::pinned::PinnedFunctions;
 pub use self::probe::Probes;

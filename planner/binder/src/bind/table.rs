@@ -10,7 +10,6 @@ use rainstorm_catalog::syntax::pin::needs_no_pin;
 use rainstorm_catalog::{CatalogTable, ColumnKind, TableDefinition};
 use rainstorm_core::semantics::Semantics;
 use rainstorm_parser::error::fail;
-use rainstorm_parser::types::coarser_unit;
 
 use super::metadata::checking_function;
 use super::relation::PlannedRelation;
@@ -63,7 +62,7 @@ impl Binder<'_> {
         let source = Arc::new(CatalogTable::new(Arc::clone(lines.as_ref().unwrap_or(&read))));
         let computed = table.columns.iter().any(|column| column.kind != ColumnKind::Physical);
         let shortened = table.physical_columns().any(|column| {
-            coarser_unit(&column.declared).is_some() || checking_function(table, column).is_some()
+            column.sql_type.coarser_unit().is_some() || checking_function(table, column).is_some()
         });
         let has_changes = table.emits_changes();
         if !computed && !shortened && !has_changes && table.watermark.is_none() && lines.is_none() {

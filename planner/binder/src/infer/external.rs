@@ -69,9 +69,7 @@ fn describe(table: &TableDefinition) -> Result<InferredTable, SqlError> {
 pub(super) fn as_written(table: &TableDefinition) -> Option<InferredTable> {
     let written = scope::written_in_catalog(table)?;
     let mut found = InferredTable::default();
-    found
-        .columns
-        .extend(written.physical_columns().map(|it| (it.name.clone(), it.declared.clone())));
+    found.columns.extend(written.physical_columns().map(|it| (it.name.clone(), it.type_sql())));
     found.partitioned_by.clone_from(&written.partitioned_by);
     if !written.primary_key.is_empty() {
         found.options.insert(PRIMARY_KEY.to_owned(), written.primary_key.join(";"));

@@ -171,7 +171,7 @@ pub fn add_columns(
     } else {
         let mut found = scope::infer(&table.options).map_err(|error| error.or_at(span))?;
         take_key(table, &mut found);
-        let columns = found.columns.into_iter().map(|(name, sql)| column(name, sql, span));
+        let columns = found.columns.into_iter().map(|(name, sql)| column(&name, &sql, span));
         (columns.collect::<Result<Vec<_>, _>>()?, found.partitioned_by, found.options)
     };
     for (key, value) in options.into_iter().filter(|(key, _)| key != DIALECT) {
@@ -235,7 +235,7 @@ fn add_found(
 ) -> Result<(), SqlErrors> {
     take_key(table, &mut found);
     table.options.extend(found.options);
-    let columns = found.columns.into_iter().map(|(name, sql)| column(name, sql, span));
+    let columns = found.columns.into_iter().map(|(name, sql)| column(&name, &sql, span));
     table.columns.splice(..0, columns.collect::<Result<Vec<_>, _>>()?);
     Ok(())
 }
@@ -262,12 +262,11 @@ fn check_keys(
     }
 }
 
-fn column(name: String, declared: String, span: Span) -> Result<Column, SqlError> {
-    let Some(data_type) = type_from_text(&declared) else {
+fn column(name: &str, declared: &str, span: Span) -> Result<Column, SqlError> {
+    let Some(data_type) = type_from_text(declared) else {
         let message = format!("column '{name}' has the type {declared}, which is not supported");
         let error = SqlError::at(SqlErrorCode::Unsupported, span, message);
         return Err(error.with_help("declare the other columns in CREATE TABLE"));
     };
-    let (kind, comment) = (ColumnKind::Physical, None);
-    Ok(Column { name, data_type, declared, nullable: true, kind, comment })
+    Ok(Column::declared_as(name, declared, data_type))
 }

@@ -17,7 +17,6 @@ use rainstorm_core::connector::{self, ConnectorContext, ConnectorInfo, SourceMod
 use rainstorm_core::graph::{ScanChanges, ScanRequest, SinkSpec, SourceSpec};
 use rainstorm_core::option::{MetadataColumn, metadata_key};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, fail};
-use rainstorm_parser::types::declared_length;
 use sqlparser::tokenizer::Span;
 
 pub use self::fallible::{can_fail, node_can_fail};
@@ -131,7 +130,7 @@ pub fn source_options(table: &TableDefinition) -> BTreeMap<String, String> {
     });
     let Some(connector) = table.implementation() else { return options };
     for column in table.physical_columns() {
-        if let Some(length) = declared_length(&column.declared) {
+        if let Some(length) = column.sql_type.length() {
             connector.add_declared_length(&mut options, &column.name, length);
         }
     }

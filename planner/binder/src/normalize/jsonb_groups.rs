@@ -1,4 +1,4 @@
-//! Groups `jsonb` by its value, so that 1.0 and 1 are one group.
+//! Groups `jsonb` by its value, so that 1.0 and 1 are one group, and a `char` without regard to its padding.
 //!
 //! Only name resolution knows which strings are `jsonb`. It adds their keys to GROUP BY, and this
 //! rule removes the texts. A group shows the least of its texts:
@@ -19,6 +19,7 @@ use datafusion::logical_expr::{Aggregate, Expr, ExprSchemable, LogicalPlan, Proj
 use rainstorm_catalog::CatalogTable;
 use rainstorm_functions::Registry;
 use rainstorm_functions::postgres::{JSONB_KEY, JSONB_TRIMMED};
+use rainstorm_functions::values::TRIMMED;
 
 use crate::execution::Engine;
 use crate::inspect::{describe, internal_name};
@@ -36,7 +37,9 @@ pub fn group_jsonb_by_value(
 ) -> Result<Transformed<LogicalPlan>> {
     let LogicalPlan::Aggregate(aggregate) = &plan else { return Ok(Transformed::no(plan)) };
     let Aggregate { input, group_expr, aggr_expr, schema, .. } = aggregate;
-    let has_key = |text: &Expr| group_expr.iter().any(|key| is_key_of(key, text));
+    let is_keyed_by =
+        |function: &str, text: &Expr| group_expr.iter().any(|key| is_key_of(function, key, text));
+    let has_key = |text: &Expr| is_keyed_by(JSONB_KEY, text) || is_keyed_by(TRIMMED, text);
     if !group_expr.iter().any(has_key) {
         return Ok(Transformed::no(plan));
     }
@@ -51,7 +54,8 @@ pub fn group_jsonb_by_value(
         let name = internal_name(format!("__jsonb_{index}"), &[schema, input.schema()]);
         let text = unaliased(group).clone();
         if emits_once && text.get_type(input.schema())?.is_string() {
-            groups.push(functions.udf(JSONB_TRIMMED)?.call(vec![text]).alias(&name));
+            let shown = if is_keyed_by(JSONB_KEY, group) { JSONB_TRIMMED } else { TRIMMED };
+            groups.push(functions.udf(shown)?.call(vec![text]).alias(&name));
         } else {
             calls.push(functions.udaf("min")?.call(vec![text]).alias(&name));
         }
@@ -62,9 +66,9 @@ pub fn group_jsonb_by_value(
     Ok(Transformed::yes(LogicalPlan::Projection(Projection::try_new(shown, Arc::new(grouped))?)))
 }
 
-fn is_key_of(key: &Expr, text: &Expr) -> bool {
+fn is_key_of(function: &str, key: &Expr, text: &Expr) -> bool {
     matches!(unaliased(key), Expr::ScalarFunction(call)
-        if call.name() == JSONB_KEY && call.args.first().map(unaliased) == Some(unaliased(text)))
+        if call.name() == function && call.args.first().map(unaliased) == Some(unaliased(text)))
 }
 
 /// Returns whether a plan reads an unbounded table, and no table that retracts rows.

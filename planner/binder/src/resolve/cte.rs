@@ -13,8 +13,8 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use super::Resolver;
-use super::kind::Kind;
 use super::scope::{Columns, Scope};
+use rainstorm_core::sql_type::SqlType;
 
 impl Resolver<'_> {
     /// Resolves a WITH query, and brings it into scope.
@@ -51,14 +51,16 @@ impl Resolver<'_> {
     ) -> Columns {
         let mut columns = self.set_expr(first, None, outer);
         for (index, column) in columns.list.iter_mut().enumerate() {
-            column.kind = std::mem::take(&mut column.kind).settled();
-            if self.is_postgres() && column.kind == Kind::Decimal {
+            column.kind = std::mem::take(&mut column.kind).settled().without_limits();
+            if self.is_postgres()
+                && matches!(column.kind, SqlType::Decimal | SqlType::Unconstrained)
+            {
                 // PostgreSQL's numeric would keep the places that later rows gain.
                 if !widen(first, index, &column.name) {
                     let message = "* or UNION with a numeric in the first part of a recursive query is not supported";
                     self.errors.push(unsupported(alias.name.span, message));
                 }
-                column.kind = Kind::Numeric;
+                column.kind = SqlType::Numeric;
             }
         }
         let own = self.aliased(None, columns.clone(), Some(alias)).columns;

@@ -77,8 +77,8 @@ pub(super) fn of_path(table: &TableDefinition) -> Columns {
     let mut columns = Columns::of_schema(&table.schema());
     for (column, declared) in columns.list.iter_mut().zip(&table.columns) {
         column.is_hidden = declared.is_virtual() && declared.name.starts_with(FILE_PREFIX);
-        if declared.is_logical() {
-            column.kind = super::kind::Kind::of_column(&declared.declared, &declared.data_type);
+        if declared.sql_type.is_logical() {
+            column.kind = declared.sql_type.clone();
         }
     }
     columns

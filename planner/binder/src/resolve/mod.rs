@@ -13,7 +13,6 @@ mod expression;
 mod external;
 mod file_columns;
 mod flink_functions;
-mod kind;
 mod names;
 mod output;
 mod pattern;
@@ -25,12 +24,14 @@ mod scope;
 mod select;
 mod star;
 mod table_function;
+mod types;
 mod unsupported;
 
 use std::collections::BTreeSet;
 
 use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_core::postgres::label::Label;
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, counted, suggest};
 use rainstorm_parser::syntax::{Insert, ObjectKind};
 use rainstorm_parser::visit::visit_mut;
@@ -43,10 +44,9 @@ pub(crate) use self::desugar::expansion::{expansion, is_unexpanded};
 pub use self::desugar::functions::{RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
 pub use self::desugar::json::JSON_CONSTRUCTORS;
 pub(crate) use self::desugar::json::rewrite_json;
-pub use self::kind::labelled_field;
-
-pub use self::postgres::{Target, enum_position_sql, sequence_name};
-pub use self::result_types::{ColumnType, in_own_dialect, query_types, view_types};
+pub use self::postgres::{enum_position_sql, sequence_name};
+pub use self::result_types::{in_own_dialect, query_types, view_types};
+pub use self::types::Target;
 use crate::context::QueryContext;
 use crate::infer;
 use crate::table_options::check_hint;
@@ -75,15 +75,11 @@ pub fn resolve_result(
     let (mut resolver, mut node) = (Resolver::over(context, query), query.clone());
     let mut columns = resolver.query(&mut node, None);
     resolver.print_catalog_types(&mut node, &mut columns);
-    let label = |column: OutputColumn| Label {
-        name: column.repeated_name.filter(|_| context.is_postgres()),
-        length: column
-            .length
-            .filter(|_| context.is_postgres() && column.kind == kind::Kind::Varchar),
-        element: column
-            .kind
-            .labelled()
-            .filter(|_| context.is_postgres() || column.kind.is_logical()),
+    let label = |column: OutputColumn| {
+        let is_shown = context.is_postgres() || column.kind.is_logical();
+        let mut label = if is_shown { Label::new(&column.kind) } else { Label::default() };
+        label.name = column.repeated_name.filter(|_| context.is_postgres());
+        label
     };
     let labels = columns.list.into_iter().filter(|_| !columns.open).map(label).collect();
     resolver.finish((node, labels))
@@ -104,7 +100,7 @@ pub fn resolve_assigned(
 }
 
 /// Resolves a query that may contain parameters. It does not look for unsupported syntax, so the
-/// result must not be run. Also returns the parameters whose types need a label.
+/// result must not be run. Also returns the parameters whose types it has found.
 ///
 /// # Errors
 /// All unknown and ambiguous names.
@@ -185,9 +181,9 @@ pub fn resolve_returned(
     let scope = Scope::of(RelationScope { columns, ..RelationScope::default() });
     let kind = resolver.translate(&mut node, &scope);
     if context.is_postgres() && returned.is_integer() && kind.is_number() {
-        resolver.convert(&mut node, &kind, &kind::Kind::of_arrow(returned));
+        resolver.convert(&mut node, &kind, &SqlType::of_arrow(returned));
     }
-    resolver.round_floats(&mut node, &kind, &kind::Kind::of_arrow(returned));
+    resolver.round_floats(&mut node, &kind, &SqlType::of_arrow(returned));
     resolver.names(&mut node, &scope);
     resolver.finish(node)
 }
@@ -207,7 +203,7 @@ struct Resolver<'a> {
     is_in_pattern: bool,
     /// Whether the expression is an argument of a JSON function, which takes whole rows.
     takes_rows: bool,
-    /// The parameters whose types need a label, named as in `$1`.
+    /// The parameters whose context has a type, named as in `$1`.
     parameters: Vec<Field>,
     /// The sequences that a stored expression uses.
     sequences: Vec<String>,
@@ -371,9 +367,6 @@ impl<'a> Resolver<'a> {
                 let mut columns = self.set_expr(left, None, outer);
                 let others = self.set_expr(right, None, outer);
                 self.unify_sides([left, right], &mut columns, &others);
-                for (column, other) in columns.list.iter_mut().zip(&others.list) {
-                    column.length = column.length.filter(|_| column.length == other.length);
-                }
                 self.combine_by_value(body, &columns);
                 self.order_by(order_by, columns)
             }

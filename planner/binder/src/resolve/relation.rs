@@ -367,7 +367,7 @@ impl Resolver<'_> {
 
     fn relation_columns(&mut self, relation: &Relation) -> Columns {
         match relation {
-            Relation::Table(table) => Columns::of_table(table),
+            Relation::Table(table) => Columns::of_table(table).under(self.version()),
             Relation::View(view) => self.view_columns(view),
         }
     }

@@ -4,9 +4,10 @@ use std::cell::Cell;
 
 use arrow::datatypes::{DataType, Schema};
 use rainstorm_catalog::TableDefinition;
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::sql_type::SqlType;
 use sqlparser::ast::{Expr, Ident};
 
-use super::kind::Kind;
 use super::star::StarColumn;
 
 /// The database that enforces a primary key.
@@ -23,22 +24,20 @@ pub(super) struct OutputColumn {
     pub(super) name: String,
     /// The type, where it is known before binding.
     pub(super) data_type: Option<DataType>,
-    pub(super) kind: Kind,
+    pub(super) kind: SqlType,
     /// Present if it belongs to the enforced primary key of a table.
     pub(super) key: Option<KeyOwner>,
     /// Whether it is a BOOLEAN that its database treats as a number.
     pub(super) is_number: bool,
     /// Whether `*` leaves it out.
     pub(super) is_hidden: bool,
-    /// The length that it has been declared with in its table.
-    pub(super) length: Option<usize>,
     /// The name that it had before it was made unique.
     pub(super) repeated_name: Option<String>,
 }
 
 impl OutputColumn {
     pub(super) fn named(name: String, data_type: Option<DataType>) -> Self {
-        let kind = data_type.as_ref().map_or(Kind::Other, Kind::of_arrow);
+        let kind = data_type.as_ref().map_or(SqlType::Other, SqlType::of_arrow);
         Self {
             name,
             data_type,
@@ -46,7 +45,6 @@ impl OutputColumn {
             key: None,
             is_number: false,
             is_hidden: false,
-            length: None,
             repeated_name: None,
         }
     }
@@ -96,10 +94,7 @@ impl Columns {
     pub(super) fn of_table(table: &TableDefinition) -> Self {
         let mut columns = Self::of_schema(&table.schema());
         for (column, declared) in columns.list.iter_mut().zip(&table.columns) {
-            column.kind = match table.enum_type_of(&column.name) {
-                Some(name) => Kind::Enum(name.into()),
-                None => Kind::of_column(&declared.declared, &declared.data_type),
-            };
+            column.kind = table.type_of(declared);
             let is_declared = table.primary_key.contains(&column.name);
             column.key = if is_declared && table.has_enforced_key()
                 || table.added_key().contains(&column.name)
@@ -108,8 +103,6 @@ impl Columns {
             } else {
                 (is_declared && table.mirror().is_some()).then_some(KeyOwner::Source)
             };
-            column.length = rainstorm_parser::types::declared_length(&declared.declared)
-                .map(|length| length as usize);
             column.is_number =
                 table.attributes.details.get(&column.name).is_some_and(|details| details.is_number);
         }
@@ -118,6 +111,18 @@ impl Columns {
             columns.list = visible.filter_map(|it| columns.exact(&it.name).cloned()).collect();
         }
         columns
+    }
+
+    /// Applies a version of SQL semantics. Before version 5, the enums of sources are strings.
+    pub(super) fn under(mut self, version: SemanticsVersion) -> Self {
+        for column in &mut self.list {
+            if version < SemanticsVersion::V5
+                && matches!(&column.kind, SqlType::Enum(of) if of.labels.is_some())
+            {
+                column.kind = SqlType::Text;
+            }
+        }
+        self
     }
 
     pub(super) fn names(&self) -> impl Iterator<Item = &str> {
@@ -258,12 +263,12 @@ impl Scope<'_> {
         relations.flat_map(|relation| &relation.columns.list).any(|column| column.is_number)
     }
 
-    pub(super) fn kind_of(&self, qualifier: Option<&str>, name: &str) -> Option<Kind> {
+    pub(super) fn kind_of(&self, qualifier: Option<&str>, name: &str) -> Option<SqlType> {
         Some(self.column(qualifier, name)?.kind.clone().settled())
     }
 
-    /// Returns the kind of `[relation.]column.field…`.
-    pub(super) fn path_kind(&self, names: &[Ident]) -> Kind {
+    /// Returns the type of `[relation.]column.field…`.
+    pub(super) fn path_kind(&self, names: &[Ident]) -> SqlType {
         let qualified =
             names.get(1).and_then(|name| self.column(Some(&names[0].value), &name.value));
         let (column, fields) = match qualified {
@@ -275,7 +280,7 @@ impl Scope<'_> {
             _ => None,
         };
         let found = fields.iter().fold(column.and_then(|column| column.data_type.clone()), field);
-        found.as_ref().map_or(Kind::Other, Kind::of_arrow)
+        found.as_ref().map_or(SqlType::Other, SqlType::of_arrow)
     }
 
     /// Finds a column by its bare name, in this scope only.

@@ -185,14 +185,12 @@ impl Resolver<'_> {
         name: String,
         scope: &Scope<'_>,
     ) -> OutputColumn {
-        let length = scope.column_of(expr).and_then(|column| column.length);
         self.prepare_rows(expr, scope);
         let kind = self.translate(expr, scope);
         let is_number = scope.column_of(expr).is_some_and(|column| column.is_number);
         OutputColumn {
             kind,
             is_number,
-            length,
             ..OutputColumn::named(name, self.typed_expression(expr, scope))
         }
     }

@@ -10,8 +10,8 @@ use sqlparser::ast::{
 use sqlparser::tokenizer::Span;
 
 use super::Resolver;
-use super::kind::Kind;
 use super::scope::{Columns, OutputColumn, RelationScope, Scope};
+use rainstorm_core::sql_type::SqlType;
 
 /// Columns that windowing table functions add.
 const WINDOW_COLUMNS: [&str; 3] = ["window_start", "window_end", "window_time"];
@@ -87,8 +87,11 @@ impl Resolver<'_> {
                 _ => {}
             }
         }
-        let windows =
-            WINDOW_COLUMNS.into_iter().zip([Kind::Timestamp, Kind::Timestamp, Kind::Other]);
+        let windows = WINDOW_COLUMNS.into_iter().zip([
+            SqlType::Timestamp(None),
+            SqlType::Timestamp(None),
+            SqlType::Other,
+        ]);
         columns.list.extend(windows.map(|(name, kind)| OutputColumn {
             kind,
             ..OutputColumn::named(name.to_owned(), None)

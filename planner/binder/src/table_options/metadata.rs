@@ -51,7 +51,7 @@ fn check_column(
     // Arrow would wrap a scalar in an array.
     let fits = same_shape(&from, to) && (from.is_nested() || !to.is_nested());
     if !fits || !can_cast_types(&from, to) || is_ambiguous_cast(&from, to) {
-        let (from, to) = (type_sql(&from), &column.declared);
+        let (from, to) = (type_sql(&from), column.type_sql());
         let why = format!("metadata '{key}' is {from}, which cannot be cast to {to}");
         return refused(SqlErrorCode::Type, &why);
     }

@@ -2,6 +2,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::postgres_types::Type;
+use rainstorm_core::connector::upstream::MirroredEnum;
+use rainstorm_core::sql_type::{EnumType, SqlType};
 use serde::{Deserialize, Serialize};
 
 use super::{Column, Sequence, TableDefinition, TableKind};
@@ -32,9 +35,9 @@ pub struct Declarations {
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct ColumnDeclaration {
-    /// Its type as PostgreSQL prints it, if the stored type does not tell that.
+    /// The type in PostgreSQL's catalog, if the column's type does not tell that.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub type_name: Option<String>,
+    pub type_name: Option<Type>,
     /// The exact name of its enum type. The column stores the labels as strings.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub enum_type: Option<String>,
@@ -47,6 +50,10 @@ pub struct ColumnDeclaration {
     /// Whether ALTER TABLE has made it NOT NULL. It is stored as nullable, because older files may have NULL.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_required: bool,
+    /// Whether its `jsonb` is stored without the zeros at the end of its numbers, so that equal values have
+    /// equal texts. A key or a unique index needs that.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_trimmed: bool,
     /// The sequence of an identity column, unless all about it is the default.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sequence: Option<Sequence>,
@@ -193,9 +200,46 @@ impl TableDefinition {
         self.declaration(column)?.enum_type.as_deref()
     }
 
+    /// Returns the SQL type of a column.
+    pub fn type_of(&self, column: &Column) -> SqlType {
+        let mirrored = self.attributes.details.get(&column.name).and_then(|own| own.labels.clone());
+        if let Some(MirroredEnum { name, labels }) = mirrored {
+            return SqlType::Enum(EnumType { name, labels: Some(labels) }.into());
+        }
+        self.enum_type_of(&column.name).map_or_else(|| column.sql_type.clone(), SqlType::of_enum)
+    }
+
+    /// Gives a column of a query's result the enum type of its values, if they have one.
+    pub fn set_enum_type(&mut self, column: &str, sql_type: &SqlType) {
+        let SqlType::Enum(of) = sql_type else { return };
+        let name = of.name.clone();
+        match of.labels.clone() {
+            Some(labels) => {
+                let details = self.attributes.details.entry(column.to_owned()).or_default();
+                details.labels = Some(MirroredEnum { name, labels });
+            }
+            None => self.declare(column, |declared| declared.enum_type = Some(name)),
+        }
+    }
+
     /// Returns its labels in their order, if it is an enum type.
     pub fn enum_labels(&self) -> Option<&[String]> {
         if let TableKind::Enum(labels) = &self.kind { Some(labels) } else { None }
+    }
+
+    /// Returns whether a column stores `jsonb` without the zeros at the end of its numbers.
+    pub fn is_trimmed(&self, column: &Column) -> bool {
+        column.sql_type == SqlType::Jsonb
+            && self.declaration(&column.name).is_some_and(|declared| declared.is_trimmed)
+    }
+
+    /// Returns the `jsonb` columns of its key and its unique indexes.
+    pub fn unique_jsonb_columns(&self) -> impl Iterator<Item = &Column> {
+        self.columns.iter().filter(|column| {
+            column.sql_type == SqlType::Jsonb
+                && (self.primary_key.contains(&column.name)
+                    || self.unique_indexes().any(|index| index.columns.contains(&column.name)))
+        })
     }
 
     /// Returns whether writes refuse NULL in a column.
@@ -223,6 +267,7 @@ impl TableDefinition {
             || declarations.mentioned().next().is_some()
             || declarations.columns.iter().any(|(name, column)| {
                 column.is_required
+                    || column.is_trimmed
                     || column.sequence.as_ref().is_some_and(|own| has_own_sequence(name, own))
             })
     }

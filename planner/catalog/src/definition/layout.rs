@@ -6,6 +6,7 @@
 use rainstorm_core::connector::upstream::ColumnTypes;
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE};
 use rainstorm_core::graph::ScanRequest;
+use rainstorm_core::sql_type::SqlType;
 use serde::{Deserialize, Serialize};
 
 use super::{Materialization, MaterializedView, TableDefinition};
@@ -58,7 +59,7 @@ impl MaterializedView {
     pub fn layout_replacing(&self, earlier: &Self) -> Layout {
         let types = |view: &Self| Types {
             columns: ColumnTypes(view.table.schema()),
-            declared: view.table.columns.iter().map(|column| column.declared.clone()).collect(),
+            declared: view.table.columns.iter().map(super::Column::exact_type_sql).collect(),
         };
         let own = types(self);
         Layout { types: (own.declared != types(earlier).declared).then_some(own), ..self.layout() }
@@ -97,7 +98,7 @@ impl TableDefinition {
             let types = columns.0.fields().iter().zip(declared);
             for (column, (field, declared)) in self.columns.iter_mut().zip(types) {
                 column.data_type = field.data_type().clone();
-                column.declared = declared;
+                column.sql_type = SqlType::of_exact_sql(&declared, &column.data_type);
             }
         }
         (record.has_row_id, record.select) = (has_row_id, select);

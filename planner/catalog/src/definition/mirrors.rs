@@ -11,10 +11,11 @@ use rainstorm_core::connector::files::{ALLOW_EMPTY, DEFAULT_CONNECTOR};
 use rainstorm_core::connector::timeline::DIRECTORY;
 use rainstorm_core::connector::upstream::{ColumnDetails, RemoteName, Selection, Shape};
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, Connector};
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_core::wording::type_sql;
 use serde::{Deserialize, Serialize};
 
-use super::{Column, ColumnKind, TableDefinition, TableKind, undeclared};
+use super::{Column, TableDefinition, TableKind, undeclared};
 
 /// The name of a source's own table within its schema.
 pub(crate) const OWN_TABLE: &str = "(source)";
@@ -146,7 +147,7 @@ impl TableDefinition {
     pub fn of_source(name: &str, source: &SharedSource) -> Self {
         let id = GenerationId { source: source.id.clone(), table: 0, number: 0 };
         let mut table = Self::in_directory(format!("{name}.{OWN_TABLE}"), &id);
-        "STRING".clone_into(&mut table.columns[0].declared);
+        table.columns[0].sql_type = SqlType::Text;
         table.kind = TableKind::Source(source.clone());
         table
     }
@@ -211,8 +212,10 @@ impl TableDefinition {
             let data_type = parse_type(&declared).ok_or_else(|| {
                 format!("its column '{name}' has type {declared}, which cannot be stored")
             })?;
-            let (nullable, kind) = (!shape.key.contains(&index), ColumnKind::Physical);
-            table.columns.push(Column { name, data_type, declared, nullable, kind, comment: None });
+            let nullable = !shape.key.contains(&index);
+            table
+                .columns
+                .push(Column { nullable, ..Column::declared_as(&name, &declared, data_type) });
         }
         if table.columns.is_empty() {
             return Err("it has no columns".to_owned());

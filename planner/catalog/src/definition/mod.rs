@@ -30,8 +30,10 @@ use rainstorm_core::connector::{
     SourceMode, TableOptions, capabilities, dialect_of, supplies_positions,
 };
 use rainstorm_core::graph::ScanRequest;
+use rainstorm_core::postgres::label::Label;
 use rainstorm_core::python::PythonFunction;
 use rainstorm_core::semantics::{Dialect, Semantics, SemanticsVersion};
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_core::time::{Zone, instant_type, without_instants};
 use sqlparser::ast::{Expr, Query};
 
@@ -53,7 +55,7 @@ pub use self::obstacles::{Obstacles, Waiting};
 pub use self::pins::PinnedColumns;
 pub use self::sequences::{Sequence, SequenceOptions};
 pub use self::sink_spec::{lines_sink_of, sink_of, stored_sink_of};
-pub use self::sinks::{AddedColumn, SinkTarget};
+pub use self::sinks::{AddedColumn, SinkTarget, convert_for_target};
 pub use self::sql::{default_clauses, metadata_sql, text_sql};
 pub use self::table_source::CatalogTable;
 pub use self::versions::Draft;
@@ -96,8 +98,8 @@ pub struct Column {
     pub name: String,
     /// The Arrow type. For a computed column, it is the type of the expression.
     pub data_type: DataType,
-    /// The SQL type as declared, such as `VARCHAR(10)` or `TIMESTAMP_LTZ(3)`.
-    pub declared: String,
+    /// The SQL type. [`TableDefinition::type_of`] also knows the enums of stored tables.
+    pub sql_type: SqlType,
     /// Whether the column is nullable.
     pub nullable: bool,
     /// Whether the column is physical, computed or metadata.
@@ -123,17 +125,6 @@ pub trait KeyValue {
     fn to_pair(&self) -> (String, String);
 }
 
-/// Returns the function that checks a string and gives it the canonical form of a declared type, if
-/// that is UUID, JSON or JSONB.
-pub fn input_function(declared: &str) -> Option<&'static str> {
-    match declared {
-        "UUID" => Some("postgres_uuid"),
-        "JSON" => Some("postgres_json"),
-        "JSONB" => Some("postgres_jsonb"),
-        _ => None,
-    }
-}
-
 /// Returns whether the options describe an upsert table.
 pub fn has_upserts(options: &BTreeMap<String, String>) -> bool {
     options.get(CHANGELOG_MODE).is_some_and(|mode| mode.eq_ignore_ascii_case("upsert"))
@@ -143,7 +134,7 @@ pub fn has_upserts(options: &BTreeMap<String, String>) -> bool {
 pub fn undeclared(name: &str, data_type: DataType) -> Column {
     Column {
         name: name.to_owned(),
-        declared: rainstorm_core::wording::type_sql(&data_type),
+        sql_type: SqlType::of_arrow(&data_type),
         data_type,
         nullable: true,
         kind: ColumnKind::Physical,
@@ -359,11 +350,24 @@ impl Column {
         matches!(self.kind, ColumnKind::Computed(_))
     }
 
-    /// Returns whether it is declared as UUID, JSON or JSONB, or as an array of those.
-    #[doc(hidden)]
-    pub fn is_logical(&self) -> bool {
-        let element = self.declared.trim_start_matches("ARRAY<").trim_end_matches('>');
-        input_function(element).is_some()
+    /// Creates a nullable physical column from the [exact SQL](SqlType::exact_sql) of its type.
+    pub fn declared_as(name: &str, sql: &str, data_type: DataType) -> Self {
+        Self { sql_type: SqlType::of_exact_sql(sql, &data_type), ..undeclared(name, data_type) }
+    }
+
+    /// Returns its type as DESCRIBE and messages show it.
+    pub fn type_sql(&self) -> String {
+        self.sql_type.sql(&self.data_type)
+    }
+
+    /// Returns the SQL that declares its type in every dialect.
+    pub fn exact_type_sql(&self) -> String {
+        self.sql_type.exact_sql(&self.data_type)
+    }
+
+    /// Returns its field with the label of its SQL type.
+    pub fn labelled_field(&self) -> Field {
+        Label::new(&self.sql_type).attach(&self.field())
     }
 
     #[doc(hidden)]

@@ -18,6 +18,9 @@ pub struct Obstacles {
     /// The columns in which NULL stands for a value that does not fit, each with a description of one.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub misfits: BTreeMap<String, String>,
+    /// The columns that have rounded values, each with the first. They keep no reader from continuing.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub rounded: BTreeMap<String, String>,
     /// The builds of views that cannot follow the served generation, by name, each with the reason.
     #[serde(skip_serializing_if = "BTreeMap::is_empty")]
     pub broken: BTreeMap<String, String>,

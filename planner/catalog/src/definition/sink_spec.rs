@@ -20,8 +20,8 @@ impl TableDefinition {
             return None;
         }
         let described = |column: &Column| {
-            let sql = if column.is_logical() {
-                column.declared.clone()
+            let sql = if column.sql_type.is_logical() {
+                column.type_sql()
             } else {
                 type_sql(&column.data_type)
             };
@@ -49,9 +49,7 @@ fn described_sink_of(
         sink.overwrite = overwrite.cloned().unwrap_or_default();
         if table.implementation().is_some_and(|connector| connector.document_store().is_some()) {
             let columns = table.physical_columns().enumerate();
-            let json = columns.filter(|(_, column)| {
-                matches!(&*column.declared, "JSON" | "JSONB" | "ARRAY<JSON>" | "ARRAY<JSONB>")
-            });
+            let json = columns.filter(|(_, column)| column.sql_type.leaf().is_json());
             sink.json_columns = json.map(|(index, _)| index).collect();
         }
     });

@@ -6,9 +6,10 @@ use std::sync::Arc;
 use arrow::datatypes::DataType;
 use rainstorm_core::connector::capability::Verification;
 use rainstorm_core::connector::{Connector, named};
+use rainstorm_core::sql_type::{SqlType, map_arrow_leaf};
 use serde::{Deserialize, Serialize};
 
-use super::{Column, TableDefinition, TableKind, undeclared};
+use super::{Column, TableDefinition, TableKind};
 
 /// The external table of a sink. Its columns are those of the sink.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
@@ -34,6 +35,9 @@ pub struct SinkTarget {
     /// Whether a new build replaces the rows that the earlier ones have written.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replaces_rows: bool,
+    /// Whether its times lose their microseconds, because the target's format has none.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_millis: bool,
 }
 
 /// A column that a sink has gained. It is stored as its name and its declared type.
@@ -135,6 +139,18 @@ impl TableDefinition {
     }
 }
 
+/// Gives a column of a sink the type in which it is written. An interval becomes PostgreSQL's text.
+pub fn convert_for_target(column: &mut Column, has_millis: bool) {
+    column.data_type = match column.sql_type.leaf() {
+        SqlType::Interval => DataType::Utf8View,
+        SqlType::Time(_) if has_millis => {
+            map_arrow_leaf(&column.data_type, &|_| SqlType::Time(None).arrow())
+        }
+        _ => return,
+    };
+    column.sql_type = SqlType::of_arrow(&column.data_type);
+}
+
 impl SinkTarget {
     /// Returns the table into which the job of a sink inserts.
     pub fn table_of(&self, sink: &TableDefinition) -> TableDefinition {
@@ -150,10 +166,11 @@ impl SinkTarget {
         table.columns.iter_mut().for_each(|column| {
             column.nullable = !(self.is_key_required && self.key.contains(&column.name));
         });
-        table.columns.extend(self.added.iter().map(|added| Column {
-            declared: added.declared.clone(),
-            ..undeclared(&added.name, added.data_type.clone())
-        }));
+        let column = |added: &AddedColumn| {
+            Column::declared_as(&added.name, &added.declared, added.data_type.clone())
+        };
+        table.columns.extend(self.added.iter().map(column));
+        table.columns.iter_mut().for_each(|column| convert_for_target(column, self.has_millis));
         if let Some(catalog) = table.table_catalog().filter(|_| self.replaces_rows) {
             catalog.replace_rows(&mut table.options);
         }

@@ -7,6 +7,7 @@ use arrow::datatypes::DataType;
 use rainstorm_core::connector::DIALECT;
 use rainstorm_core::python::PythonFunction;
 use rainstorm_core::semantics::{Dialect, Semantics};
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_core::wording::{identifier_sql, type_sql};
 
 use super::{
@@ -133,7 +134,7 @@ impl TableDefinition {
             let Some(declared) = self.declaration(&column.name) else { continue };
             column.nullable &= !declared.is_required;
             if let Some(name) = &declared.enum_type {
-                column.declared = identifier_sql(name);
+                column.sql_type = SqlType::of_enum(name);
             }
         }
         table
@@ -200,8 +201,11 @@ pub fn default_clauses(table: &TableDefinition) -> BTreeMap<String, String> {
 
 fn column_sql(column: &Column, default: Option<&String>) -> String {
     let name = identifier_sql(&column.name);
-    let typed =
-        format!("{name} {}{}", column.declared, if column.nullable { "" } else { " NOT NULL" });
+    let type_sql = match &column.sql_type {
+        SqlType::Enum(of) if of.labels.is_none() => identifier_sql(&of.name),
+        _ => column.exact_type_sql(),
+    };
+    let typed = format!("{name} {type_sql}{}", if column.nullable { "" } else { " NOT NULL" });
     let mut sql = match &column.kind {
         ColumnKind::Computed(expr) => format!("{name} AS {}", expression_sql(expr)),
         ColumnKind::Physical => typed,

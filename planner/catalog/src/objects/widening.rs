@@ -34,7 +34,7 @@ impl Catalog {
         let (mut target, mut record) = (sink.sink_target()?, sink.materialization()?);
         target.added.extend(missing.iter().map(|column| AddedColumn {
             name: column.name.clone(),
-            declared: column.declared.clone(),
+            declared: column.exact_type_sql(),
             data_type: column.data_type.clone(),
         }));
         let table = target.table_of(sink);

@@ -3,7 +3,6 @@
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, RecordBatch, RecordBatchOptions};
-use arrow::compute::can_cast_types;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::common::{DFSchema, ScalarValue};
 use datafusion::error::DataFusionError;
@@ -11,8 +10,8 @@ use datafusion::execution::FunctionRegistry;
 use datafusion::logical_expr::{
     Expr, LogicalPlan, LogicalPlanBuilder, Volatility, cast, ident, lit,
 };
-use rainstorm_binder::bind::bind_constant;
-use rainstorm_binder::check::types::{is_ambiguous_cast, same_shape};
+use rainstorm_binder::bind::{bind_constant, with_declared_digits};
+use rainstorm_binder::check::types::is_ambiguous_cast;
 use rainstorm_binder::coerce::conversions::with_float_digits;
 use rainstorm_binder::coerce::row_casts::{cast_by_position, rename_fields};
 use rainstorm_binder::coerce::time_zones::{cast_in_zone, converts_instants};
@@ -21,17 +20,20 @@ use rainstorm_binder::metadata_columns::MetadataColumns as _;
 use rainstorm_binder::resolve::{
     default_of, parse_constraint, resolve_expression, written_columns,
 };
-use rainstorm_catalog::{Column, TableDefinition};
+use rainstorm_catalog::{Column, TableDefinition, TableKind};
+use rainstorm_core::sql_type::stored_digits;
 use rainstorm_core::time::Zone;
 use rainstorm_core::traverse::Traverse as _;
-use rainstorm_functions::{ASSIGN, ASSIGN_V4, renamed};
+use rainstorm_functions::postgres::JSONB_TRIMMED;
+use rainstorm_functions::values::Rule;
+use rainstorm_functions::{ASSIGN, ASSIGN_V4};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, counted};
-use rainstorm_parser::parse::INTERVAL;
 use rainstorm_parser::syntax::Insert;
-use rainstorm_parser::types::{type_sql, with_declared_digits};
+use rainstorm_parser::types::type_sql;
 use sqlparser::ast::{Expr as SqlExpr, Ident, Query, Select, SelectItem, SetExpr, Spanned};
 use sqlparser::tokenizer::Span;
 
+use super::assignable::{always_fits, assigns, can_cast, fits};
 use super::written::SourceExprs;
 use crate::analyzer::analyze_expression;
 use crate::diagnose::{from_datafusion, from_datafusion_in};
@@ -246,7 +248,7 @@ pub(super) fn partition_value(
     };
     let value = exact().map_err(|error: DataFusionError| from_datafusion(&error, name.span))?;
     value.ok_or_else(|| {
-        let why = format!("{written} is not a value of type {}", column.declared);
+        let why = format!("{written} is not a value of type {}", column.type_sql());
         table.column_error(SqlErrorCode::Type, column, &why).or_at(name.span).into()
     })
 }
@@ -268,8 +270,35 @@ fn evaluate(value: &Expr) -> Result<ArrayRef, DataFusionError> {
     physical(value, &DFSchema::empty())?.evaluate(&row)?.into_array(1)
 }
 
-/// Casts a value to the type of its target column.
+/// Casts a value to the type of its target column, and applies the length or the precision of that.
 fn assigned(
+    context: QueryContext<'_>,
+    value: Expr,
+    from: &DataType,
+    column: &Column,
+    table: &TableDefinition,
+) -> Result<Expr, DataFusionError> {
+    let converted = |value| converted(context, value, from, column, table);
+    if table.is_trimmed(column) && !from.is_null() {
+        return Ok(context.functions.udf(JSONB_TRIMMED)?.call(vec![converted(value)?]));
+    }
+    let semantics = context.session.settings.semantics();
+    let Some(rule) = Rule::of(&column.sql_type, &column.data_type, semantics) else {
+        return converted(value);
+    };
+    let is_own = table.kind == TableKind::Plain && table.managed().is_some();
+    let (function, modifier) = rule.function();
+    let apply =
+        |value| Ok(context.functions.udf(function)?.call(vec![value, lit(modifier.cast_signed())]));
+    match rule {
+        Rule::Round(digits) if stored_digits(from) > Some(digits) => converted(apply(value)?),
+        // Other systems check the lengths in their own tables, and a view has those of its query.
+        Rule::Varchar(_) | Rule::Bpchar(_) if is_own && !from.is_null() => apply(converted(value)?),
+        _ => converted(value),
+    }
+}
+
+fn converted(
     context: QueryContext<'_>,
     value: Expr,
     from: &DataType,
@@ -278,16 +307,16 @@ fn assigned(
 ) -> Result<Expr, DataFusionError> {
     let to = &column.data_type;
     if from == to {
-        return with_declared_digits(value, &column.declared, context.functions);
+        return with_declared_digits(value, &column.sql_type, context.functions);
     }
     let zone = context.semantics().zone;
     if zone != Zone::UTC && converts_instants(from, to) {
         let value = cast_in_zone(value, to, zone, context.functions)?;
-        return with_declared_digits(value, &column.declared, context.functions);
+        return with_declared_digits(value, &column.sql_type, context.functions);
     }
     if !assigns(from, to) || always_fits(from, to) {
         let value = cast_by_position(value, from, to, context.functions)?;
-        return with_declared_digits(value, &column.declared, context.functions);
+        return with_declared_digits(value, &column.sql_type, context.functions);
     }
     let mut value = rename_fields(value, from, to, context.functions)?;
     let reads_digits = with_float_digits(from, to, context.semantics().version).is_some();
@@ -376,100 +405,4 @@ fn is_none_of_column(
         error.message = format!("column '{}' of table '{}': {why}", column.name, table.name);
     }
     errors
-}
-
-fn can_cast(from: &DataType, to: &DataType) -> bool {
-    same_shape(from, to) && can_cast_types(&renamed(from, to), to)
-}
-
-/// Returns whether an assignment converts numbers, possibly nested ones, that may overflow.
-fn assigns(from: &DataType, to: &DataType) -> bool {
-    match (from, to) {
-        (from, to) if from.is_numeric() && to.is_numeric() => true,
-        (DataType::Struct(from), DataType::Struct(to)) if from.len() == to.len() => {
-            let mut fields = from.iter().zip(to);
-            fields.all(|(from, to)| {
-                let (from, to) = (from.data_type(), to.data_type());
-                assigns(from, to) || fits(from, to)
-            })
-        }
-        (DataType::List(from), DataType::List(to))
-        | (DataType::Map(from, _), DataType::Map(to, _)) => {
-            assigns(from.data_type(), to.data_type())
-        }
-        _ => false,
-    }
-}
-
-/// Returns whether every number of one type is within the range of another, allowing rounding.
-fn always_fits(from: &DataType, to: &DataType) -> bool {
-    use DataType::{Decimal128, Decimal256, Float32, Float64};
-    let whole_digits = |precision: u8, scale: i8| i16::from(precision) - i16::from(scale);
-    match (from, to) {
-        (from, Float64 | Float32) => from.is_numeric() && *from != Float64,
-        (
-            Decimal128(precision, scale) | Decimal256(precision, scale),
-            Decimal128(to_precision, to_scale) | Decimal256(to_precision, to_scale),
-        ) => {
-            // Rounding may carry into another digit.
-            let carry = i16::from(scale > to_scale);
-            whole_digits(*precision, *scale) + carry <= whole_digits(*to_precision, *to_scale)
-        }
-        (from, to) if from.is_integer() && to.is_integer() => {
-            from.is_signed_integer() && integer_bytes(from) <= integer_bytes(to)
-        }
-        (from, Decimal128(precision, scale)) if from.is_integer() => {
-            whole_digits(*precision, *scale) >= 20
-        }
-        _ => false,
-    }
-}
-
-/// Returns whether a type can be assigned to another without silently losing values.
-pub(super) fn fits(from: &DataType, to: &DataType) -> bool {
-    from == to || loses_nothing(from, to)
-}
-
-/// Returns whether a cast either preserves every value or fails with an error. Decimals and times
-/// may be rounded, as in Flink.
-fn loses_nothing(from: &DataType, to: &DataType) -> bool {
-    use DataType::{
-        Binary, BinaryView, Date32, Decimal128, Decimal256, Float32, Float64, LargeBinary,
-        LargeUtf8, Null, Time32, Time64, Timestamp, Utf8, Utf8View,
-    };
-    match (from, to) {
-        (Null, _) => true,
-        (from, to) if from.is_integer() && to.is_integer() => {
-            // Only DataFusion's counts are unsigned. A cast that overflows fails.
-            integer_bytes(from) <= integer_bytes(to)
-        }
-        (from, Float64 | Decimal128(..) | Decimal256(..)) if from.is_integer() => true,
-        (from, Float32) if from.is_integer() => true,
-        (Float32, Float64) => true,
-        (Decimal128(..) | Decimal256(..), Decimal128(..) | Decimal256(..) | Float64) => true,
-        (Utf8 | LargeUtf8 | Utf8View, Utf8 | LargeUtf8 | Utf8View) => true,
-        (Binary | LargeBinary | BinaryView, Binary | LargeBinary | BinaryView) => true,
-        (Timestamp(..) | Date32, Timestamp(..)) => true,
-        // All of these are TIME, whatever their unit.
-        (Time32(_) | Time64(_), Time32(_) | Time64(_)) => true,
-        (DataType::Interval(_) | DataType::Duration(_), &INTERVAL) => true,
-        (DataType::Struct(from), DataType::Struct(to)) => {
-            from.len() == to.len()
-                && from.iter().zip(to).all(|(from, to)| fits(from.data_type(), to.data_type()))
-        }
-        (DataType::Map(from, _), DataType::Map(to, _)) => {
-            let (DataType::Struct(from), DataType::Struct(to)) = (from.data_type(), to.data_type())
-            else {
-                return false;
-            };
-            from.iter().zip(to).all(|(from, to)| fits(from.data_type(), to.data_type()))
-        }
-        (DataType::List(from), DataType::List(to)) => fits(from.data_type(), to.data_type()),
-        (DataType::Dictionary(_, from), to) => fits(from, to),
-        _ => false,
-    }
-}
-
-fn integer_bytes(data_type: &DataType) -> usize {
-    data_type.primitive_width().unwrap_or(usize::MAX)
 }

@@ -2,6 +2,7 @@
 
 mod arrival;
 mod assign;
+mod assignable;
 mod batch;
 mod batch_windows;
 mod constants;

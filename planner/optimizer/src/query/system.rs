@@ -205,7 +205,8 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             let columns = described_columns(&table);
             let key = [&table.primary_key[..], table.added_key()].concat();
             let connector = (kind == "table").then_some(&table.connector);
-            let types: Vec<_> = table.columns.iter().map(|it| &it.declared).collect();
+            let types: Vec<_> =
+                table.columns.iter().map(rainstorm_catalog::Column::type_sql).collect();
             let checks =
                 checks.iter().map(|(name, sql)| json!({ "name": name, "definition": sql }));
             let (checks, indexes) = (checks.collect::<Vec<_>>(), described_indexes(&table));
@@ -279,7 +280,7 @@ fn columns(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> Ve
     match relation {
         Relation::Table(table) => {
             let columns = table.columns.iter().enumerate();
-            columns.map(|(place, it)| row(place, &it.name, it.nullable, &it.declared)).collect()
+            columns.map(|(place, it)| row(place, &it.name, it.nullable, &it.type_sql())).collect()
         }
         Relation::View(view) => {
             let Ok(view) = view_schema(context, view, Span::empty()) else { return Vec::new() };

@@ -11,7 +11,7 @@ use datafusion::logical_expr::{Cast, Expr, ExprSchemable, LogicalPlan};
 use rainstorm_binder::stream::{Sealed, node_of, unaliased};
 use rainstorm_functions::sql_name;
 
-use super::assign::fits;
+use super::assignable::fits;
 
 /// The expressions that a column's values come from: one, or one per row of VALUES.
 pub(super) struct SourceExprs<'a> {

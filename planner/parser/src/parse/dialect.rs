@@ -2,6 +2,8 @@
 
 use std::any::TypeId;
 
+use arrow::datatypes::DataType as ArrowType;
+use rainstorm_core::sql_type::{MICROTIME, SqlType};
 use sqlparser::ast::{CastKind, DataType, Expr};
 use sqlparser::dialect::{Dialect, GenericDialect};
 use sqlparser::keywords::Keyword;
@@ -206,12 +208,16 @@ fn parse_cast(parser: &mut Parser, kind: CastKind) -> Result<Expr, ParserError> 
     }
     let precision = parser.peek_nth_token(2).token;
     let has_precision = parser.peek_nth_token(1).token == Token::LParen;
-    let data_type = custom_type(match (types::parse_declared(parser)?.1, precision) {
+    let (stored, sql_type) = types::parse_declared(parser)?;
+    let data_type = custom_type(match (&stored, precision) {
+        _ if stored == MICROTIME || sql_type == SqlType::Bpchar(None) => {
+            sql_type.exact_sql(&stored)
+        }
         // The Flink dialect applies the precision of TIME, though only in casts.
-        (time, Token::Number(digits, _)) if time == "TIME" && has_precision && digits != "0" => {
+        (ArrowType::Time32(_), Token::Number(digits, _)) if has_precision && digits != "0" => {
             format!("TIME({digits})")
         }
-        (declared, _) => declared,
+        _ => sql_type.sql(&stored),
     });
     // Whether a cast can be NULL depends on its operand alone.
     types::parse_nullable(parser);

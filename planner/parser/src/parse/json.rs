@@ -85,7 +85,8 @@ impl Clauses {
         let mut clauses = Self::default();
         if function != JsonFunction::Exists && accept(parser, RETURNING) {
             let span = parser.peek_token_ref().span;
-            clauses.returning = Some((types::parse_declared(parser)?.1, span));
+            let (data_type, sql_type) = types::parse_declared(parser)?;
+            clauses.returning = Some((sql_type.sql(&data_type), span));
         }
         if function == JsonFunction::Query {
             clauses.wrapper = parse_wrapper(parser)?.map(str::to_owned);

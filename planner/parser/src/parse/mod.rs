@@ -85,8 +85,8 @@ pub use template::Template;
 pub(crate) use template::{next_place, variable};
 pub use tokens::has_bare_decimal;
 pub use tree::{call, cast, custom_type, named_type};
-pub use types::type_from_text;
 pub use types::{FlinkTypePlanner, INTERVAL};
+pub use types::{sql_type_from_text, type_from_text};
 pub(crate) use with::has_writing_with;
 pub(crate) use write::write_verb;
 

@@ -259,7 +259,9 @@ impl StatementParser<'_> {
             }
             (DataType::Utf8View, type_sql(&DataType::Utf8View))
         } else {
-            parse_column_type(&mut self.parser)?
+            let (data_type, sql_type) = parse_column_type(&mut self.parser)?;
+            let declared = sql_type.exact_sql(&data_type);
+            (data_type, declared)
         };
         let span = Span::new(first.span.start, self.parser.get_current_token().span.end);
         let written = self.is_postgres.then(|| {

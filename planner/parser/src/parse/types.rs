@@ -5,8 +5,8 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Field, FieldRef, Fields, IntervalUnit, TimeUnit};
 use datafusion::logical_expr::planner::TypePlanner;
 use rainstorm_core::semantics::SemanticsVersion;
-use rainstorm_core::time::{instant_type, is_instant, without_instants};
-use rainstorm_core::wording::type_sql;
+use rainstorm_core::sql_type::{Length, MICROTIME, SqlType};
+use rainstorm_core::time::{instant_type, without_instants};
 use sqlparser::ast::TimezoneInfo;
 use sqlparser::keywords::Keyword;
 use sqlparser::parser::{Parser, ParserError};
@@ -44,9 +44,6 @@ const TYPE_NAMES: &[&str] = &[
     "VARBINARY",
     "VARCHAR",
 ];
-
-/// PostgreSQL's types whose values are strings. Only a declaration tells them from STRING.
-const STORED_AS_STRINGS: [&str; 3] = ["UUID", "JSON", "JSONB"];
 
 /// The type of an INTERVAL column. No other type can contain it.
 pub const INTERVAL: DataType = DataType::Interval(IntervalUnit::MonthDayNano);
@@ -107,11 +104,20 @@ fn nullable(data_type: &DataType) -> DataType {
 
 /// Parses a type from a string. Returns `None` if it is not one of Flink's types.
 pub fn type_from_text(text: &str) -> Option<DataType> {
+    parse_text(text, parse_type)
+}
+
+/// Like [`type_from_text`], but also returns the SQL type, with its modifiers.
+pub fn sql_type_from_text(text: &str) -> Option<(DataType, SqlType)> {
+    parse_text(text, parse_declared)
+}
+
+fn parse_text<T>(text: &str, parse: fn(&mut Parser) -> Result<T, ParserError>) -> Option<T> {
     let tokens = Tokenizer::new(&RainstormDialect, text).tokenize_with_location().ok()?;
     let tokens = adapt_tokens(tokens);
     let mut parser = Parser::new(&RainstormDialect).with_tokens_with_locations(tokens);
-    let data_type = parse_type(&mut parser).ok()?;
-    (parser.peek_token_ref().token == Token::EOF).then_some(data_type)
+    let parsed = parse(&mut parser).ok()?;
+    (parser.peek_token_ref().token == Token::EOF).then_some(parsed)
 }
 
 /// Returns whether a word begins a type of Flink or a built-in one of PostgreSQL, supported or not.
@@ -127,57 +133,49 @@ pub(super) fn is_own_type(word: &str) -> bool {
 }
 
 /// Like [`parse_declared`], but also accepts INTERVAL without units or a precision.
-pub(super) fn parse_column_type(parser: &mut Parser) -> Result<(DataType, String), ParserError> {
+pub(super) fn parse_column_type(parser: &mut Parser) -> Result<(DataType, SqlType), ParserError> {
     let next = parser.peek_nth_token_ref(1);
     let words = ["YEAR", "MONTH", "DAY", "HOUR", "MINUTE", "SECOND", "ARRAY", "MULTISET"];
     let continues = matches!(next.token, Token::LParen | Token::LBracket)
         || words.iter().any(|word| is_word(next, word));
     if !continues && parser.parse_keyword(Keyword::INTERVAL) {
-        return Ok((INTERVAL, type_sql(&INTERVAL)));
+        return Ok((INTERVAL, SqlType::Interval));
     }
     parse_declared(parser)
 }
 
-/// Parses a type. Also returns its declared form, which keeps what [`type_sql`] loses: the length
-/// of `VARCHAR(n)`, and the precision of a timestamp.
-pub fn parse_declared(parser: &mut Parser) -> Result<(DataType, String), ParserError> {
-    let start = parser.get_current_index() + 1;
-    let first = parser.peek_token_ref().token.clone();
+/// Parses a type, and returns its Arrow type and its SQL type. The elements of an array keep their
+/// length or precision only if it is written as `t[]`.
+pub fn parse_declared(parser: &mut Parser) -> Result<(DataType, SqlType), ParserError> {
+    let start = parser.index();
     let data_type = parse_type(parser)?;
-    let last = parser.get_current_index();
-    let length = (start..=last).find_map(|index| match &parser.token_at(index).token {
-        Token::Number(length, _) => Some(length.clone()),
+    let tokens: Vec<_> = (start..parser.index()).map(|index| parser.token_at(index)).collect();
+    let has = |word: &str| tokens.iter().any(|token| is_word(token, word));
+    let size = tokens.iter().find_map(|token| match &token.token {
+        Token::Number(digits, _) => digits.parse::<u64>().ok(),
         _ => None,
     });
-    let has = |wanted: Keyword| {
-        (start..=last).any(|index| {
-            matches!(&parser.token_at(index).token, Token::Word(word) if word.keyword == wanted)
-        })
+    let leaf = match &data_type {
+        DataType::List(item) => item.data_type(),
+        other => other,
     };
-    let plain = type_sql(&data_type);
-    let named = (start..=last).find_map(|index| {
-        STORED_AS_STRINGS.into_iter().find(|name| is_word(parser.token_at(index), name))
-    });
-    match (named, &data_type) {
-        (Some(name), DataType::Utf8View) => return Ok((data_type, name.to_owned())),
-        (Some(name), DataType::List(item)) if item.data_type().is_string() => {
-            return Ok((data_type, plain.replace("STRING", name)));
+    let is_varying = has("VARYING") || has("VARCHAR") || has("VARBINARY");
+    let length = size.map(if is_varying { Length::Max } else { Length::Fixed });
+    let element = match leaf {
+        DataType::Utf8View if has("UUID") => SqlType::Uuid,
+        DataType::Utf8View if has("JSON") => SqlType::Json,
+        DataType::Utf8View if has("JSONB") => SqlType::Jsonb,
+        _ if leaf.is_nested() || has("ARRAY") => SqlType::of_arrow(leaf),
+        DataType::Utf8View if has("BPCHAR") => SqlType::Bpchar(size),
+        DataType::Utf8View if length.is_some() || has("VARYING") => {
+            SqlType::Varchar(length.unwrap_or(Length::Any))
         }
-        _ => {}
-    }
-    let (Token::Word(word), false) = (first, data_type.is_nested()) else {
-        return Ok((data_type, plain));
+        DataType::Binary if !has("BYTES") => SqlType::Bytes(length.unwrap_or(Length::Any)),
+        DataType::Time32(_) => SqlType::Time(None),
+        _ => SqlType::with_digits(leaf, size.map(|digits| digits as u32)),
     };
-    let text = match (word.value.to_uppercase().as_str(), length) {
-        ("CHAR" | "CHARACTER", Some(length)) if !has(Keyword::VARYING) => format!("CHAR({length})"),
-        ("VARCHAR" | "CHAR" | "CHARACTER", Some(length)) => format!("VARCHAR({length})"),
-        ("BINARY", Some(length)) if has(Keyword::VARYING) => format!("VARBINARY({length})"),
-        (name @ ("BINARY" | "VARBINARY"), Some(length)) => format!("{name}({length})"),
-        (_, Some(digits)) if is_instant(&data_type) => format!("TIMESTAMP_LTZ({digits})"),
-        ("TIMESTAMP", Some(digits)) => format!("TIMESTAMP({digits})"),
-        _ => plain,
-    };
-    Ok((data_type, text))
+    let sql_type = if *leaf == data_type { element } else { element.array() };
+    Ok((data_type, sql_type))
 }
 
 /// Parses a type. `t[]` and `t [NOT NULL] ARRAY` are other spellings of `ARRAY<t [NOT NULL]>`.
@@ -234,7 +232,7 @@ fn parse_named_type(parser: &mut Parser) -> Result<DataType, ParserError> {
         "DECIMAL" | "DEC" | "NUMERIC" => parse_decimal(parser, word.keyword == BARE_NUMERIC)?,
         "STRING" | "TEXT" | "UUID" | "JSON" | "JSONB" => DataType::Utf8View,
         "BYTEA" => DataType::Binary,
-        "VARCHAR" | "CHAR" | "CHARACTER" => {
+        "VARCHAR" | "CHAR" | "CHARACTER" | "BPCHAR" => {
             let _ = parser.parse_keyword(Keyword::VARYING);
             parse_number(parser)?;
             DataType::Utf8View
@@ -253,6 +251,7 @@ fn parse_named_type(parser: &mut Parser) -> Result<DataType, ParserError> {
             let _ = parser.parse_keywords(&[Keyword::WITHOUT, Keyword::TIME, Keyword::ZONE]);
             DataType::Time32(TimeUnit::Millisecond)
         }
+        "MICROTIME" => parse_number(parser).map(|_| MICROTIME)?,
         "TIMESTAMP" => parse_timestamp(parser, token.span.start)?,
         "TIMESTAMP_LTZ" | "TIMESTAMPTZ" => instant_type(parse_unit(parser, token.span.start)?),
         "ROW" | "STRUCT" => DataType::Struct(parse_fields(parser)?),
@@ -378,6 +377,8 @@ pub(crate) fn parse_nullable(parser: &mut Parser) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use rainstorm_core::wording::type_sql;
+
     use super::*;
 
     #[track_caller]

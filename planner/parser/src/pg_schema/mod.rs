@@ -1,11 +1,12 @@
-//! What PostgreSQL's catalog has in every session: its tables, types and functions, without rows and bodies.
+//! The fixed contents of PostgreSQL's catalog: its tables, types and functions, without rows and bodies.
 //! Parsing and name resolution need these. `pg_catalog` has the rest.
 
 pub mod functions;
 pub mod host;
 pub mod names;
 pub mod tables;
-pub mod types;
+
+pub use rainstorm_catalog::postgres_types as types;
 
 pub(crate) use self::functions::has_signature;
 pub use self::functions::{BARE_FUNCTIONS, is_call, is_constant, is_function, signature_lines};

@@ -24,6 +24,8 @@ pub struct Table {
     pub is_view: bool,
     /// For each column, whether it is never NULL.
     pub required: Vec<bool>,
+    /// The type of each column.
+    pub types: Vec<types::Type>,
 }
 
 /// The tables by their names, which include their schemas.
@@ -35,14 +37,17 @@ pub static TABLES: LazyLock<BTreeMap<&str, Table>> = LazyLock::new(|| {
 fn parse(block: &'static str) -> Option<(&'static str, Table)> {
     let mut words = block.split_whitespace();
     let (name, kind, oid) = (words.next()?, words.next()?, words.next()?.parse().ok()?);
-    let (mut columns, mut required) = (Vec::new(), Vec::new());
+    let mut columns = Vec::new();
+    let mut required = Vec::new();
+    let mut column_types = Vec::new();
     for word in words {
         let (name, declared) = word.trim_end_matches('!').split_once(':')?;
         required.push(word.ends_with('!'));
+        column_types.push(types::Type::parse(declared)?);
         columns.push(Column {
             name: name.to_owned(),
             data_type: types::arrow_type(declared),
-            declared: declared.to_owned(),
+            sql_type: types::sql_type(declared),
             nullable: true,
             kind: ColumnKind::Physical,
             comment: None,
@@ -55,7 +60,7 @@ fn parse(block: &'static str) -> Option<(&'static str, Table)> {
         options: [("rows".to_owned(), String::new())].into(),
         ..TableDefinition::default()
     }));
-    Some((name, Table { relation, oid, is_view: kind == "view", required }))
+    Some((name, Table { relation, oid, is_view: kind == "view", required, types: column_types }))
 }
 
 /// Finds a table by its name in any case. That of a table in `pg_catalog` needs no schema.

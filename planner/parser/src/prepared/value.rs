@@ -4,6 +4,7 @@
 //! no value can change the structure of its statement.
 
 use rainstorm_core::postgres::number::plain_decimal;
+pub use rainstorm_functions::values::parse_boolean;
 use sqlparser::keywords::Keyword;
 
 use crate::types::text_sql;
@@ -147,16 +148,6 @@ impl ValueType {
             }
         };
         literal.ok_or_else(|| format!("expected a {name}"))
-    }
-}
-
-/// Parses the words that PostgreSQL takes for a boolean.
-#[must_use]
-pub fn parse_boolean(text: &str) -> Option<bool> {
-    match text.to_ascii_lowercase().as_str() {
-        "t" | "true" | "y" | "yes" | "on" | "1" => Some(true),
-        "f" | "false" | "n" | "no" | "off" | "0" => Some(false),
-        _ => None,
     }
 }
 

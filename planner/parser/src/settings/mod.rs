@@ -11,19 +11,17 @@ mod prepared;
 mod time;
 mod timeline;
 mod transaction;
+mod values;
 mod view;
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use rainstorm_base::pool::{Pool, PoolSlots};
-use rainstorm_base::units;
+use rainstorm_base::pool::PoolSlots;
 pub use rainstorm_base::units::parse_size as parse_memory;
 use rainstorm_core::graph::{JobSettings, RestartStrategy};
 use rainstorm_core::memory::NO_JOB_LIMIT;
-use rainstorm_core::secret::without_references;
 use rainstorm_core::semantics::{Dialect, Semantics, SemanticsVersion};
-use rainstorm_core::time::Zone;
 use sqlparser::tokenizer::Span;
 
 #[doc(hidden)]
@@ -36,13 +34,15 @@ use self::keys::{
     STAYS_OPEN, TIME_ZONE, UNSET,
 };
 #[doc(hidden)]
-pub use self::keys::{DIALECT, LATE_ROWS_TABLE, ROLE_SETTING, SEARCH_PATH};
+pub use self::keys::{DIALECT, INTERVAL_STYLE, LATE_ROWS_TABLE, ROLE_SETTING, SEARCH_PATH};
 #[doc(hidden)]
 pub use self::placement::Placement;
 #[doc(hidden)]
 pub use self::timeline::{Cursors, LogRows};
 #[doc(hidden)]
 pub use self::timeline::{ReadSettings, TimelineUse, parse_position};
+pub use self::values::parse_duration;
+use self::values::{parse_factor, parse_zone};
 use crate::error::{SqlError, SqlErrorCode, suggest};
 use crate::transaction::{SETTING as OPEN_TRANSACTION, Transaction};
 
@@ -263,6 +263,12 @@ impl Settings {
         self.value(SEARCH_PATH).split(',').map(|name| name.trim().trim_matches(['"', '\'', '`']))
     }
 
+    /// Returns whether intervals are printed as ISO 8601 durations.
+    #[doc(hidden)]
+    pub fn has_iso_intervals(&self) -> bool {
+        self.value(INTERVAL_STYLE).eq_ignore_ascii_case("iso_8601")
+    }
+
     /// Returns `statement-timeout`; `None` if there is no timeout.
     #[must_use]
     pub fn statement_timeout(&self) -> Option<Duration> {
@@ -439,47 +445,6 @@ impl Settings {
     }
 }
 
-impl Kind {
-    /// Validates a value. The error describes the expected values.
-    fn check(self, value: &str) -> Result<(), String> {
-        let valid = match self {
-            Self::String => true,
-            Self::Pool => value.parse::<Pool>().is_ok(),
-            Self::Duration => parse_duration(value).is_some(),
-            Self::Memory => parse_memory(value).is_some_and(|bytes| bytes > 0),
-            Self::Number { min, max } => {
-                value.parse().is_ok_and(|number: u64| (min..=max).contains(&number))
-            }
-            Self::Position => parse_position(value).is_some(),
-            Self::Factor => parse_factor(value).is_some(),
-            Self::OneOf(values) => values.iter().any(|known| known.eq_ignore_ascii_case(value)),
-            Self::TimeZone => parse_zone(value).is_some(),
-            Self::Reference => without_references(value).is_empty(),
-        };
-        if valid { Ok(()) } else { Err(self.expected()) }
-    }
-
-    fn expected(self) -> String {
-        match self {
-            Self::String => "a string".to_owned(),
-            Self::Pool => Pool::EXPECTED.to_owned(),
-            Self::Duration => "a duration such as '10 s', '500 ms' or '1 min'".to_owned(),
-            Self::Memory => "a size such as '512 mb' or '8 gb'".to_owned(),
-            Self::Number { min, max } => format!("an integer from {min} to {max}"),
-            Self::Position => "a timestamp or a position of a subscription".to_owned(),
-            Self::Factor => "a number from 1 to 100".to_owned(),
-            Self::OneOf(values) => values.join(" or "),
-            Self::TimeZone => "a time zone such as 'Europe/Berlin' or '+02:00'".to_owned(),
-            Self::Reference => "a reference such as '{{secret:NAME}}' or '{{env:NAME}}'".to_owned(),
-        }
-    }
-
-    fn help(self, value: &str) -> Option<String> {
-        let nearest = matches!(self, Self::TimeZone).then(|| suggest(value, Zone::regions()))?;
-        nearest.map(|zone| format!("did you mean '{zone}'?"))
-    }
-}
-
 fn find(key: &str) -> Result<&'static Key, InvalidSetting> {
     KEYS.iter().find(|known| known.name.eq_ignore_ascii_case(key)).ok_or_else(|| {
         let help = suggest(key, KEYS.iter().map(|key| key.name)).map_or_else(
@@ -488,23 +453,6 @@ fn find(key: &str) -> Result<&'static Key, InvalidSetting> {
         );
         InvalidSetting { message: format!("there is no setting '{key}'"), help: Some(help) }
     })
-}
-
-/// Parses a factor and rounds it up, because a job graph stores an integer.
-fn parse_factor(text: &str) -> Option<u32> {
-    let factor: f64 = text.parse().ok()?;
-    (1..=100).find(|whole| factor >= 1.0 && factor <= f64::from(*whole))
-}
-
-/// Parses a time zone. Flink's value `default` means UTC, so that no result depends on the machine.
-fn parse_zone(text: &str) -> Option<Zone> {
-    if text.eq_ignore_ascii_case("default") { Some(Zone::UTC) } else { text.parse().ok() }
-}
-
-/// Parses a duration with [`units::parse_duration`], and rejects more than `u64::MAX` nanoseconds.
-#[must_use]
-pub fn parse_duration(text: &str) -> Option<Duration> {
-    units::parse_duration(text).filter(|duration| *duration <= Duration::from_nanos(u64::MAX))
 }
 
 #[cfg(test)]

@@ -129,8 +129,15 @@ impl Settings {
         let (storage, interval) = (self.checkpoint_storage(), format!("{interval_ms} ms"));
         let follows_slots = self.is_parallelism_implied && self.timeline != TimelineUse::None;
         let is_kept = |key: &str| {
-            !([NAME, super::ROLE_SETTING, RUNTIME_MODE, SEARCH_PATH, STATEMENT_TIMEOUT]
-                .contains(&key)
+            !([
+                NAME,
+                super::ROLE_SETTING,
+                super::INTERVAL_STYLE,
+                RUNTIME_MODE,
+                SEARCH_PATH,
+                STATEMENT_TIMEOUT,
+            ]
+            .contains(&key)
                 || (follows_slots && key == PARALLELISM)
                 || READ_KEYS.contains(&key)
                 || key == WORKER_ROWS.name

@@ -6,6 +6,7 @@ use arrow::datatypes::DataType;
 use rainstorm_binder::resolve::parse_constraint;
 use rainstorm_catalog::syntax::{print::expression_sql, visit::change_expressions};
 use rainstorm_catalog::{Column, ColumnKind, Identity, SequenceOptions};
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
 use rainstorm_parser::pg_schema::types::Type;
 use rainstorm_parser::syntax::{Alteration, ColumnAction, SequenceClauses, TableOption};
@@ -252,9 +253,8 @@ impl Migration<'_> {
         }
         let (old, old_enum) =
             (self.physical(name)?.clone(), self.table.enum_type_of(name).map(str::to_owned));
-        let new =
-            Column { data_type: data_type.clone(), declared: declared.to_owned(), ..old.clone() };
-        *self.physical(name)? = new.clone();
+        let sql_type = SqlType::of_exact_sql(declared, data_type);
+        *self.physical(name)? = Column { data_type: data_type.clone(), sql_type, ..old.clone() };
         self.table.declare(name, |own| (own.type_name, own.enum_type) = (None, None));
         // The default is converted for the new type.
         let as_written = self
@@ -275,6 +275,7 @@ impl Migration<'_> {
                 &SequenceClauses { bits: Some(bits), ..SequenceClauses::default() },
             )?;
         }
+        let new = self.physical(name)?.clone();
         let keeps_labels =
             self.table.enum_type_of(name).is_none_or(|own| old_enum.as_deref() == Some(own));
         let loses_order = old_enum.is_some() && self.table.enum_type_of(name).is_none();
@@ -294,11 +295,14 @@ impl Migration<'_> {
 
 /// Returns whether each stored value of a column is one of its new type too, with the same meaning.
 fn keeps_values(old: &Column, new: &Column) -> bool {
-    let length = |column: &Column| Type::of_stored(&column.declared, &column.data_type).length();
-    let is_plain_string =
-        |column: &Column| column.data_type == DataType::Utf8View && !column.is_logical();
+    let length = |column: &Column| column.sql_type.length();
     let is_wider = length(new).is_none_or(|new| length(old).is_some_and(|old| old <= new));
-    old.declared == new.declared || (is_plain_string(old) && is_plain_string(new) && is_wider)
+    let keeps_strings = match (&old.sql_type, &new.sql_type) {
+        (SqlType::Bpchar(Some(_)), SqlType::Bpchar(Some(_))) => true,
+        (SqlType::Bpchar(None), _) | (_, SqlType::Bpchar(_)) => false,
+        (old, new) => old.is_text() && new.is_text(),
+    };
+    old.exact_type_sql() == new.exact_type_sql() || (keeps_strings && is_wider)
 }
 
 /// Returns whether an expression is a column, or its cast to its new type.
@@ -308,7 +312,7 @@ fn is_plain_cast(expr: &Expr, column: &Column) -> bool {
         Expr::Nested(inner) => is_plain_cast(inner, column),
         Expr::Cast { expr, data_type, .. } => {
             Type::parse(&data_type.to_string())
-                == Some(Type::of_stored(&column.declared, &column.data_type))
+                == Some(Type::of_stored(&column.sql_type, &column.data_type))
                 && is_plain_cast(expr, column)
         }
         _ => false,

@@ -27,11 +27,13 @@ pub(super) const BODIES: &[(&str, Body)] = &[
     ("regclass", |call| relation(call, 0).map(Value::Int)),
     ("regtype", |call| existing(call, "type", type_named(call))),
     ("regproc", |call| existing(call, "function", function_named(call))),
+    ("regprocedure", |call| existing(call, "function", procedure_named(call))),
     ("regnamespace", |call| existing(call, "schema", schema_named(call))),
     ("regrole", |call| existing(call, "role", role_named(call))),
     ("to_regclass", |call| Ok(call.objects().find(call.text(0), false).into())),
     ("to_regtype", |call| Ok(type_named(call).into())),
     ("to_regproc", |call| Ok(function_named(call).into())),
+    ("to_regprocedure", |call| Ok(procedure_named(call).into())),
     ("to_regnamespace", |call| Ok(schema_named(call).into())),
     ("to_regrole", |call| Ok(role_named(call).into())),
     ("pg_name_of_oid", |call| Ok(name_of_oid(call, call.get(0)))),
@@ -135,6 +137,12 @@ fn function_named(call: &Call<'_>) -> Option<i64> {
     functions(call).find(|(_, name)| *name == wanted).map(|(oid, _)| oid)
 }
 
+/// Finds a function by its signature. No function is overloaded, so its name decides.
+fn procedure_named(call: &Call<'_>) -> Option<i64> {
+    let wanted = parse_name(call.text(0).split_once('(')?.0)?.pop()?;
+    functions(call).find(|(_, name)| *name == wanted).map(|(oid, _)| oid)
+}
+
 fn schema_named(call: &Call<'_>) -> Option<i64> {
     let wanted = last_name(call)?;
     call.objects().schemas.iter().find(|schema| schema.name == wanted).map(|schema| schema.oid)
@@ -161,7 +169,9 @@ fn name_of_oid(call: &Call<'_>, value: &Value) -> Value {
     let name = match call.text(1) {
         "regclass" => call.objects().shown_name(oid),
         "regtype" => Type::plain(oid).sql().or_else(|| call.objects().type_sql(Type::plain(oid))),
-        "regproc" => functions(call).find(|(own, _)| *own == oid).map(|(_, name)| quote(name)),
+        "regproc" | "regprocedure" => {
+            functions(call).find(|(own, _)| *own == oid).map(|(_, name)| quote(name))
+        }
         "regrole" => Some(quote(&role_name(call, oid))),
         _ => call
             .objects()

@@ -123,14 +123,11 @@ impl Snapshot {
 
 impl Routine<'_> {
     pub(in crate::pg_catalog) fn result(&self) -> Type {
-        Type::of_stored("", &self.definition.return_type)
+        Type::of_arrow(&self.definition.return_type)
     }
 
     pub(super) fn parameters(&self) -> impl Iterator<Item = (&String, Type)> {
-        self.definition
-            .args
-            .iter()
-            .map(|(name, of)| (name, Type::plain(Type::of_stored("", of).oid)))
+        self.definition.args.iter().map(|(name, of)| (name, Type::plain(Type::of_arrow(of).oid)))
     }
 
     /// Returns the list of its parameters in SQL.

@@ -5,10 +5,11 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Field, IntervalUnit, Schema};
 use rainstorm_catalog::{Mirror, OnError};
 use rainstorm_core::connector::upstream::{ColumnTypes, Listed, Selection};
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, suggest};
 use rainstorm_parser::parse::type_from_text;
 use rainstorm_parser::syntax::TableOption;
-use rainstorm_parser::types::{input_function, text_sql, type_sql};
+use rainstorm_parser::types::{text_sql, type_sql};
 
 const EXCLUDED: &str = "exclude-columns";
 const TYPES: &str = "column-types";
@@ -54,7 +55,8 @@ pub(super) fn apply(mirror: &mut Mirror, options: &[TableOption]) -> Result<(), 
             TYPES => {
                 let field = |item| {
                     let (name, declared) = name_of(item);
-                    let is_plain = input_function(&declared.trim().to_uppercase()).is_none();
+                    let is_plain = SqlType::named(&declared.trim().to_lowercase())
+                        .is_none_or(|named| !named.is_logical());
                     let data_type = column_type(declared.trim()).filter(|_| is_plain);
                     let expected = "columns with their types, other than UUID and JSON, as in 'a STRING, b DOUBLE'";
                     Ok(Field::new(name, data_type.ok_or_else(|| invalid(expected, item))?, true))
@@ -68,6 +70,7 @@ pub(super) fn apply(mirror: &mut Mirror, options: &[TableOption]) -> Result<(), 
                     .find(|(name, _)| value.is_empty() || value.eq_ignore_ascii_case(name));
                 mirror.on_error =
                     found.ok_or_else(|| invalid("isolate, null, skip or fail", value))?.1;
+                mirror.selection.is_exact = !value.is_empty();
             }
             _ => {
                 let message = format!("a table of a source has no option '{key}'");
@@ -118,8 +121,9 @@ pub(super) fn clause(Mirror { selection, on_error, .. }: &Mirror) -> String {
         .fields()
         .iter()
         .map(|field| format!("{} {}", quoted(field.name()), type_sql(field.data_type())));
-    let policy =
-        OnError::NAMES.iter().filter(|(_, known)| known == on_error && !known.is_default());
+    let policy = OnError::NAMES
+        .iter()
+        .filter(|(_, known)| known == on_error && (selection.is_exact || !known.is_default()));
     let lists: [(_, Vec<_>); 3] = [
         (EXCLUDED, selection.excluded.iter().map(quoted).collect()),
         (TYPES, types.collect()),

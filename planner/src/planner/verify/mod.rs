@@ -17,6 +17,7 @@ use rainstorm_catalog::{
 };
 use rainstorm_core::connector::capability::{Verification, document_schema};
 use rainstorm_core::graph::{BatchQuery, JobGraph, SinkSpec, SinkTarget};
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_core::time::TimestampMs;
 use rainstorm_optimizer::diagnose::from_datafusion;
 use rainstorm_optimizer::query;
@@ -202,14 +203,15 @@ impl ScriptPlanner<'_> {
         let compared = as_compared(&table, verification);
         session.catalog.put_relation(Relation::Table(Arc::new(compared.clone())));
         session.settings = Settings::for_batch_of_view(&[].into()).map_err(SqlError::from)?;
-        let select = |from: &str| format!("SELECT {} FROM {}", list(&table), relation_sql(from));
+        let select = |from: &str| format!("SELECT {} FROM {from}", list(&table));
         let stored = if sink.table.is_sink_of_documents() {
             "SELECT '' AS id, '' AS document".to_owned()
         } else {
-            select(&table.name)
+            select(&relation_sql(&table.name))
         };
         let plan = |text: &str| self.batch_query(&session, &self.resolved(&session, text)?);
-        let queries = [plan(&select(&target.input))?, plan(&stored)?];
+        let queries =
+            [plan(&select(&as_written(&session, &target.input, &table)))?, plan(&stored)?];
         Ok(([table, compared], queries))
     }
 
@@ -246,6 +248,33 @@ impl ScriptPlanner<'_> {
             placement: self.session.settings.placement(),
         }
     }
+}
+
+/// Returns the SQL of a sink's input, with its intervals and times in the types of the sink's target.
+fn as_written(session: &Session, input: &str, target: &TableDefinition) -> String {
+    let Some(table) = session.table(input) else { return relation_sql(input) };
+    let converted = |column: &rainstorm_catalog::Column| {
+        let own = table.columns.iter().find(|own| own.name == column.name)?;
+        let name = identifier_sql(&column.name);
+        let value = match own.sql_type.leaf() {
+            SqlType::Interval => format!("postgres_text({name}, 'UTC', false)"),
+            SqlType::Time(_) => format!("CAST({name} AS {})", column.type_sql()),
+            _ => return None,
+        };
+        (own.data_type != column.data_type).then(|| format!("{value} AS {name}"))
+    };
+    if !target.columns.iter().any(|column| converted(column).is_some()) {
+        return relation_sql(input);
+    }
+    let items = target
+        .columns
+        .iter()
+        .map(|column| converted(column).unwrap_or_else(|| identifier_sql(&column.name)));
+    format!(
+        "(SELECT {} FROM {}) AS written",
+        items.collect::<Vec<_>>().join(", "),
+        relation_sql(input)
+    )
 }
 
 /// Returns the sink of a job that writes to a table, with the options of a repair.

@@ -122,8 +122,7 @@ impl Shape {
         }
         let is_plain = |column: &usize| {
             let column = &table.columns[*column];
-            !column.declared.starts_with("JSON")
-                && !table.attributes.details.contains_key(&column.name)
+            !column.sql_type.is_json() && !table.attributes.details.contains_key(&column.name)
         };
         let compared = self.compared.iter().map(|name| find(name).filter(is_plain));
         Some((columns, compared.collect::<Option<_>>()?))

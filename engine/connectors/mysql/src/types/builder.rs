@@ -192,7 +192,7 @@ impl RowBuilder {
     }
 
     fn mirrored_misfit(&self, column: usize, cell: &Cell<'_>) -> Misfit {
-        Misfit { row: self.rows, column, value: self.shown(column, cell) }
+        Misfit { row: self.rows, column, value: self.shown(column, cell), is_rounded: false }
     }
 
     fn shown(&self, column: usize, cell: &Cell<'_>) -> String {

@@ -53,6 +53,7 @@ impl AlteredValues {
                     row: self.rows,
                     column: column.index,
                     value: value.into(),
+                    is_rounded: false,
                 });
             }
         }

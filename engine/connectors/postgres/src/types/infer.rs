@@ -3,13 +3,11 @@
 use std::sync::Arc;
 
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, TimeUnit};
+use rainstorm_core::sql_type::PLAIN_NUMERIC;
 use rainstorm_core::time::instant_type;
 use tokio_postgres::types::Type;
 
 use super::Family;
-
-/// The type that the dialect `postgres` gives to a `numeric` without a precision.
-const BARE_NUMERIC: DataType = DataType::Decimal128(38, 18);
 
 /// Returns the type for values, or lists of them, that have this oid and modifier. It is the `kept`
 /// type if that changes no value without an error.
@@ -46,7 +44,7 @@ fn of_scalar((oid, modifier): (u32, i32)) -> DataType {
         "int2" => DataType::Int16,
         "int4" => DataType::Int32,
         "int8" => DataType::Int64,
-        "numeric" if modifier < 0 => BARE_NUMERIC,
+        "numeric" if modifier < 0 => PLAIN_NUMERIC,
         "numeric" => of_numeric(modifier),
         "float4" => DataType::Float32,
         "float8" => DataType::Float64,

@@ -1,4 +1,4 @@
-//! Builds the columns of a mirrored table. No value is rounded, and one that does not fit is reported.
+//! Builds the columns of a mirrored table. A value that does not fit is reported, also if it is rounded.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,6 +24,8 @@ pub(crate) enum Form {
     Trimmed,
     /// An amount with the symbols of a locale.
     Money,
+    /// A plain `numeric`, whose further places are rounded.
+    Rounded,
 }
 
 /// Collects the rows of one mirrored table. It is not used after an error.
@@ -65,11 +67,13 @@ impl MirrorDecoder {
             };
             self.bytes += text.len();
             let field = self.schema.field(index);
+            let is_rounded =
+                *form != Some(Form::Money) && parse::is_rounded(text, field.data_type());
             // A list keeps the elements before one that does not fit.
-            let may_fit = (*form == Some(Form::Money)
-                || !parse::is_rounded(text, field.data_type()))
+            let may_fit = (!is_rounded || *form == Some(Form::Rounded))
                 && (!matches!(column, Column::List { .. }) || column.fits(text));
-            if may_fit && column.push(Some(text), *form).is_some() {
+            let fits = may_fit && column.push(Some(text), *form).is_some();
+            if fits && !is_rounded {
                 continue;
             }
             let value = String::from_utf8_lossy(&text[..text.len().min(SHOWN_BYTES)]).into_owned();
@@ -82,8 +86,10 @@ impl MirrorDecoder {
                     type_sql(field.data_type())
                 )));
             }
-            column.push(None, None);
-            self.misfits.push(Misfit { row: self.rows, column: index, value });
+            if !fits {
+                column.push(None, None);
+            }
+            self.misfits.push(Misfit { row: self.rows, column: index, value, is_rounded: fits });
         }
         self.rows += 1;
         Ok(())
@@ -93,7 +99,7 @@ impl MirrorDecoder {
         self.rows >= BATCH_ROWS || self.bytes >= self.bytes_max
     }
 
-    /// Takes the columns, and the values that are NULL in them because they do not fit.
+    /// Takes the columns, and the values that are NULL or rounded in them because they do not fit.
     pub(crate) fn finish(&mut self) -> Result<(Vec<ArrayRef>, Vec<Misfit>)> {
         (self.rows, self.bytes) = (0, 0);
         let columns = self.columns.iter_mut().map(|(column, _)| column.finish().map_err(permanent));

@@ -19,8 +19,8 @@ use futures::stream::BoxStream;
 use serde::{Deserialize, Serialize};
 
 pub use self::shape::{
-    Action, ColumnDetails, ColumnTypes, Comparison, ForeignKey, Mismatch, RemoteName, Selection,
-    Shape, TYPES,
+    Action, ColumnDetails, ColumnTypes, Comparison, ForeignKey, MirroredEnum, Mismatch, RemoteName,
+    Selection, Shape, TYPES,
 };
 use super::Lease;
 use crate::Result;
@@ -107,7 +107,7 @@ pub struct CopiedRows {
 }
 
 /// A value that does not fit the type of its column. Unless it is [altered](CopiedRows::altered), it is outside
-/// the key, and NULL in its batch.
+/// the key, and NULL or rounded in its batch.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Misfit {
     /// The index of the row.
@@ -116,6 +116,8 @@ pub struct Misfit {
     pub column: usize,
     /// The beginning of the database's text of the value.
     pub value: String,
+    /// Whether its batch has it rounded, instead of NULL.
+    pub is_rounded: bool,
 }
 
 /// Changes of one table, in the order of the log.
@@ -164,7 +166,7 @@ pub struct Incomplete {
 /// What a change of a table's definition means for its subscription.
 #[derive(Debug, Clone)]
 pub enum Revision {
-    /// Columns were added, and their values in the earlier rows are known.
+    /// Columns were added, and their values in the earlier rows are known. Or an enum has new labels.
     Extended {
         /// The subscription with these columns at the end. From the log it also gives these values to
         /// the rows from before the change.

@@ -65,6 +65,9 @@ pub struct Selection {
     pub excluded: Vec<String>,
     /// The types that the user has chosen.
     pub types: ColumnTypes,
+    /// Whether the user has chosen what becomes of values that do not fit, so that none is rounded.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub is_exact: bool,
 }
 
 /// The columns and the key of a table.
@@ -113,9 +116,12 @@ impl Shape {
 #[serde(default, deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub struct ColumnDetails {
-    /// Its SQL type if that shares its Arrow type with another, as JSONB does.
+    /// The exact SQL of its type, if its Arrow type does not tell that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub declared: Option<String>,
+    /// Present if it is an enum.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub labels: Option<MirroredEnum>,
     /// Present if the database compares its values in another way.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub comparison: Option<Comparison>,
@@ -132,6 +138,16 @@ pub struct ColumnDetails {
     /// Whether it only completes the key, and queries do not see it.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub is_hidden: bool,
+}
+
+/// An enum type of a source's database.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct MirroredEnum {
+    /// The name in the database.
+    pub name: String,
+    /// The labels, in their order.
+    pub labels: Vec<String>,
 }
 
 /// How the database's comparison of a column differs from Rainstorm's.

@@ -15,12 +15,21 @@ use rainstorm_core::json::scan::{Kind, elements, members};
 
 pub use self::order::{JSONB_KEY, JSONB_TRIMMED};
 use self::tree::{Tree, key, plain, position, valid};
-use super::output::json_string;
 use super::row::Takes::{Bool, Int, Text, Texts};
 use super::row::{Row, strict};
+use crate::values::format::json_string;
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     [reading(), changing(), building(), order::functions()].concat()
+}
+
+/// Returns the text that a column stores for a JSON document, or `None` if that is malformed.
+pub(crate) fn canonical_json(text: &str, is_jsonb: bool) -> Option<std::borrow::Cow<'_, str>> {
+    if is_jsonb {
+        Some(Tree::parse(text).ok()?.text().into())
+    } else {
+        valid(text).ok().map(|_| text.into())
+    }
 }
 
 fn reading() -> Vec<Arc<ScalarUDF>> {

@@ -7,8 +7,8 @@ use rainstorm_core::json::scan::{Kind, elements, members, validated};
 use rainstorm_core::json::string::{quote, unquoted};
 use rainstorm_core::postgres::number::{plain_decimal, without_trailing_zeros};
 
-use crate::postgres::output::json_string;
 use crate::postgres::row::invalid_input;
+use crate::values::format::json_string;
 
 /// The key of a member after its length, by which keys are ordered first.
 pub(super) type Key = (usize, String);

@@ -1,10 +1,10 @@
 //! Rewrites literals and casts to which DataFusion would give a different type than Flink does.
 
 use arrow::datatypes::{DataType, TimeUnit};
-use rainstorm_parser::parse::{call, cast, named_type};
-use rainstorm_parser::types::{character_limit, coarser_unit};
+use rainstorm_core::sql_type::{Length, SqlType};
+use rainstorm_parser::parse::{call, cast, named_type, sql_type_from_text};
 use sqlparser::ast::{
-    CastKind, DataType as SqlType, Expr, TimezoneInfo, TypedString, UnaryOperator, Value,
+    CastKind, DataType as TypeName, Expr, TimezoneInfo, TypedString, UnaryOperator, Value,
 };
 use sqlparser::tokenizer::Span;
 
@@ -55,7 +55,7 @@ fn least_bigint(digits: &Expr) -> Option<Expr> {
 
 /// Gives a TIMESTAMP literal the precision that it is written with, at least milliseconds.
 fn with_digits(literal: &TypedString) -> Option<TypedString> {
-    if !matches!(literal.data_type, SqlType::Timestamp(None, TimezoneInfo::None)) {
+    if !matches!(literal.data_type, TypeName::Timestamp(None, TimezoneInfo::None)) {
         return None;
     }
     let Value::SingleQuotedString(text) = &literal.value.value else { return None };
@@ -71,8 +71,12 @@ fn with_digits(literal: &TypedString) -> Option<TypedString> {
 }
 
 /// Truncates a string to the length of `VARCHAR(n)`. `CHAR(n)` also pads it.
-fn limited(expr: &Expr, data_type: &SqlType) -> Option<Expr> {
-    let (function, length) = character_limit(&data_type.to_string())?;
+fn limited(expr: &Expr, data_type: &TypeName) -> Option<Expr> {
+    let (function, length) = match own_type(data_type)? {
+        SqlType::Varchar(Length::Max(length)) => ("left", length),
+        SqlType::Varchar(Length::Fixed(length)) => ("rpad", length),
+        _ => return None,
+    };
     let string = named_type(&DataType::Utf8View);
     let mut whole = expr.clone();
     if let Expr::Cast { data_type, .. } = &mut whole {
@@ -83,10 +87,14 @@ fn limited(expr: &Expr, data_type: &SqlType) -> Option<Expr> {
 }
 
 /// Truncates a time to the precision of TIMESTAMP(n).
-fn truncated(expr: &Expr, data_type: &SqlType) -> Option<Expr> {
-    let unit = coarser_unit(&data_type.to_string())?;
+fn truncated(expr: &Expr, data_type: &TypeName) -> Option<Expr> {
+    let unit = own_type(data_type)?.coarser_unit()?;
     let width = interval(&format!("{unit} nanoseconds"), Span::empty());
     Some(call("date_bin", vec![width, expr.clone()], Span::empty()))
+}
+
+fn own_type(data_type: &TypeName) -> Option<SqlType> {
+    sql_type_from_text(&data_type.to_string()).map(|(_, sql_type)| sql_type)
 }
 
 fn text(value: &str, span: Span) -> Expr {

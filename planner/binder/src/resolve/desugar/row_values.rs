@@ -18,9 +18,9 @@ use sqlparser::ast::{
 
 use super::whole_row::{if_matched, starred};
 use crate::resolve::Resolver;
-use crate::resolve::kind::Kind;
 use crate::resolve::postgres::is_known;
 use crate::resolve::scope::{OutputColumn, RelationScope, Scope};
+use rainstorm_core::sql_type::SqlType;
 
 impl Resolver<'_> {
     /// Rewrites a part of a statement before it is translated. Subqueries have their own turn.
@@ -94,7 +94,8 @@ impl Rows<'_> {
         let name = function.name.to_string().to_lowercase();
         let FunctionArguments::List(list) = &mut function.args else { return };
         let needs_kind = |column: &OutputColumn| {
-            column.kind.is_logical() || *column.kind.leaf() == Kind::Numeric
+            column.kind.is_logical()
+                || matches!(column.kind.leaf(), SqlType::Numeric | SqlType::Bpchar(_))
         };
         for argument in list.args.iter_mut().filter(|_| takes_json(&name)) {
             if let FunctionArg::Unnamed(FunctionArgExpr::Expr(argument)) = argument

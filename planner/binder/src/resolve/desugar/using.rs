@@ -1,4 +1,4 @@
-//! Rewrites USING and NATURAL in RIGHT, FULL and ASOF joins.
+//! Rewrites USING and NATURAL in RIGHT, FULL and ASOF joins, and over `jsonb`.
 //!
 //! DataFusion always takes a merged key from the left side, which is wrong for these joins. Such a
 //! join, and every join after it, gets an explicit ON. Unqualified references to the key become the
@@ -6,6 +6,7 @@
 //! its last key with `>=`.
 //! See <https://github.com/apache/datafusion/issues/22881>.
 
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_parser::error::{SqlError, SqlErrorCode};
 use rainstorm_parser::parse::tree::is_true;
 use sqlparser::ast::{BinaryOperator, Expr, Join, JoinConstraint, JoinOperator, Spanned, Value};
@@ -42,7 +43,18 @@ impl Resolver<'_> {
         };
         let shown = star::of_join(operator, left.clone(), right.clone());
         let names = star::merged(operator, &left, &right);
-        let Some(constraint) = constraint(operator).filter(|_| needs_on || !scope.keys.is_empty())
+        // Values that are compared by their keys need a condition too.
+        let has_keys = self.version() >= SemanticsVersion::V5
+            && left.iter().chain(&right).filter(|column| names.contains(&column.name)).any(
+                |column| {
+                    let kind_in = |index: &usize| {
+                        Some(&scope.relations[*index].columns.exact(&column.name)?.kind)
+                    };
+                    column.relations.iter().filter_map(kind_in).any(|kind| self.has_key(kind))
+                },
+            );
+        let Some(constraint) =
+            constraint(operator).filter(|_| needs_on || has_keys || !scope.keys.is_empty())
         else {
             return shown;
         };
@@ -53,7 +65,12 @@ impl Resolver<'_> {
         };
         let span = join.relation.span();
         match condition(&names, &last, [left, right], scope, span).filter(|_| is_whole) {
-            Some(condition) => *constraint = JoinConstraint::On(condition),
+            Some(mut condition) => {
+                if has_keys {
+                    self.translate(&mut condition, scope);
+                }
+                *constraint = JoinConstraint::On(condition);
+            }
             None => self.errors.push(unsupported_using(span)),
         }
         scope.keys.extend(shown.iter().filter(|column| names.contains(&column.name)).cloned());

@@ -15,6 +15,7 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Span;
 
+use super::characters::{KEEP_PADDING, match_padding, pad};
 use super::floats::Purpose;
 use super::query::nulls_last;
 use super::signatures::{Match, Parameter};
@@ -22,15 +23,15 @@ use super::template::{Template, literal, number, order_distinct_values, string, 
 use super::{each_operand, is_known};
 use crate::resolve::Resolver;
 use crate::resolve::expression::is_built_in;
-use crate::resolve::kind::Kind;
 use crate::resolve::scope::Scope;
+use rainstorm_core::sql_type::SqlType;
 
 /// The parameters of `make_interval`, which are all optional.
 const INTERVAL_FIELDS: [&str; 7] = ["years", "months", "weeks", "days", "hours", "mins", "secs"];
 
 impl Resolver<'_> {
-    pub(super) fn function(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
-        let Expr::Function(function) = expr else { return Kind::Other };
+    pub(super) fn function(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
+        let Expr::Function(function) = expr else { return SqlType::Other };
         let name = function.name.to_string().replace(['"', '`'], "").to_lowercase();
         let span = function.name.span();
         let has_query = matches!(function.args, FunctionArguments::Subquery(_));
@@ -53,29 +54,31 @@ impl Resolver<'_> {
         if let Some(kind) = special.or_else(|| self.jsonb_call(expr, &name, &kinds)) {
             return kind;
         }
-        let Expr::Function(function) = expr else { return Kind::Other };
+        let Expr::Function(function) = expr else { return SqlType::Other };
         let is_new = is_known(&name) && !is_built_in(self.context.functions, &name);
         let Some(found) = Match::best(&name, &kinds, self.version()) else {
             if is_new {
                 self.no_signature(&name, &kinds, span);
                 *expr = Expr::value(Value::Null);
-                return Kind::Other;
+                return SqlType::Other;
+            }
+            for (argument, kind) in values(function).zip(&kinds) {
+                match_padding(argument, kind, &SqlType::Text);
             }
             return self.built_in_kind(function, &name, &kinds);
         };
         let mut columns = found.columns();
         let (kind, has_more) = (columns.next().unwrap_or_default().1, columns.next().is_some());
         // An argument of another type may select a form that PostgreSQL lacks.
-        let is_open = kinds
-            .iter()
-            .enumerate()
-            .any(|(at, it)| *it == Kind::Other && found.wanted(at).is_some());
+        let is_other = |at: usize| kinds[at] == SqlType::Other && found.wanted(at).is_some();
         // The other dialects have their own rules for a literal.
-        let is_open = is_open
-            || (!self.is_postgres() && kinds.first() == Some(&Kind::Untyped) && name == "to_char");
+        let is_open = (0..kinds.len()).any(is_other)
+            || (!self.is_postgres()
+                && kinds.first() == Some(&SqlType::Untyped)
+                && name == "to_char");
         if !is_new && (is_open || !self.applies(&found, &kinds)) {
             return if self.is_postgres() || found.signature.template.is_some() {
-                Kind::Other
+                SqlType::Other
             } else {
                 kind
             };
@@ -95,26 +98,31 @@ impl Resolver<'_> {
         let arguments: Vec<_> = values(function).map(taken).collect();
         let value = self.fill(&found, &arguments, Some(function));
         *expr = if found.signature.returns_set { call("unnest", vec![value], span) } else { value };
-        if is_record { Kind::Other } else { kind }
+        if is_record { SqlType::Other } else { kind }
     }
 
     /// Converts the arguments of a function that a user has defined. Returns `None` for any other.
-    fn user_call(&mut self, function: &mut Function, name: &str, kinds: &[Kind]) -> Option<Kind> {
+    fn user_call(
+        &mut self,
+        function: &mut Function,
+        name: &str,
+        kinds: &[SqlType],
+    ) -> Option<SqlType> {
         let definition = self.context.session.function(name)?;
         for ((argument, kind), (_, wanted)) in values(function).zip(kinds).zip(&definition.args) {
-            self.give_type(argument, kind, &Kind::of_arrow(wanted));
-            self.round_floats(argument, kind, &Kind::of_arrow(wanted));
+            self.give_type(argument, kind, &SqlType::of_arrow(wanted));
+            self.round_floats(argument, kind, &SqlType::of_arrow(wanted));
         }
-        Some(Kind::of_arrow(&definition.return_type))
+        Some(SqlType::of_arrow(&definition.return_type))
     }
 
-    /// Translates the arguments and the clauses of a call, and returns the kinds of the arguments.
+    /// Translates the arguments and the clauses of a call, and returns the types of the arguments.
     pub(super) fn arguments(
         &mut self,
         function: &mut Function,
         name: &str,
         scope: &Scope<'_>,
-    ) -> Vec<Kind> {
+    ) -> Vec<SqlType> {
         if name == "make_interval" {
             order_interval_fields(function);
         }
@@ -144,12 +152,12 @@ impl Resolver<'_> {
     }
 
     /// Translates the functions whose types no signature can give.
-    fn special_call(&mut self, expr: &mut Expr, name: &str, kinds: &[Kind]) -> Option<Kind> {
+    fn special_call(&mut self, expr: &mut Expr, name: &str, kinds: &[SqlType]) -> Option<SqlType> {
         let Expr::Function(function) = expr else { return None };
         match (name, kinds) {
-            ("pg_typeof", [kind]) if *kind != Kind::Other => {
+            ("pg_typeof", [kind]) if *kind != SqlType::Other => {
                 *expr = text(&kind.to_string());
-                Some(Kind::Text)
+                Some(SqlType::Text)
             }
             ("row", _) if self.takes_rows => {
                 let fields = values(function)
@@ -157,14 +165,14 @@ impl Resolver<'_> {
                     .flat_map(|(value, n)| [text(&format!("f{n}")), taken(value)]);
                 let fields = fields.collect();
                 *expr = call("named_struct", fields, function.name.span());
-                Some(Kind::Record(kinds.iter().cloned().map(Kind::settled).collect()))
+                Some(SqlType::Record(kinds.iter().cloned().map(SqlType::settled).collect()))
             }
             _ => None,
         }
     }
 
     /// Gives the result of ROUND or TRUNC the places that a literal asks for.
-    fn with_places(&self, expr: &mut Expr, name: &str) -> Option<Kind> {
+    fn with_places(&self, expr: &mut Expr, name: &str) -> Option<SqlType> {
         let Expr::Function(function) = expr else { return None };
         let places = match values(function).nth(1).filter(|_| ["round", "trunc"].contains(&name))? {
             Expr::UnaryOp { op: UnaryOperator::Minus, expr } => literal(expr).map(|_| 0)?,
@@ -173,13 +181,13 @@ impl Resolver<'_> {
             }
         };
         *expr = self.filled(&format!("CAST($0 AS DECIMAL(38, {places}))"), &[taken(expr)]);
-        Some(Kind::Decimal)
+        Some(SqlType::Decimal)
     }
 
     /// Translates `ARRAY(query)` to an aggregate over the query, in its order.
-    fn array_of_query(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+    fn array_of_query(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
         let Expr::Function(Function { args: FunctionArguments::Subquery(query), .. }) = expr else {
-            return Kind::Other;
+            return SqlType::Other;
         };
         let is_plain = query.limit_clause.is_none() && query.fetch.is_none();
         let order = query.order_by.take().map(|order| order.kind);
@@ -198,10 +206,10 @@ impl Resolver<'_> {
     }
 
     /// Returns whether the dialect follows a signature.
-    pub(super) fn applies(&self, found: &Match, kinds: &[Kind]) -> bool {
+    pub(super) fn applies(&self, found: &Match, kinds: &[SqlType]) -> bool {
         self.is_postgres()
             || found.signature.is_in_all_dialects
-            || kinds.iter().any(Kind::is_logical)
+            || kinds.iter().any(SqlType::is_logical)
     }
 
     /// Returns the translation of an operator or a special form, or reports that no signature fits.
@@ -209,9 +217,9 @@ impl Resolver<'_> {
         &mut self,
         name: &str,
         mut arguments: Vec<Expr>,
-        kinds: &[Kind],
+        kinds: &[SqlType],
         span: Span,
-    ) -> Option<(Expr, Kind)> {
+    ) -> Option<(Expr, SqlType)> {
         let Some(found) = Match::best(name, kinds, self.version()) else {
             self.no_signature(name, kinds, span);
             return None;
@@ -229,16 +237,16 @@ impl Resolver<'_> {
         &mut self,
         name: &str,
         arguments: Vec<Expr>,
-        kinds: &[Kind],
-    ) -> (Expr, Kind) {
+        kinds: &[SqlType],
+    ) -> (Expr, SqlType) {
         let span = Span::union_iter(arguments.iter().map(Expr::span));
         self.called(name, arguments, kinds, span)
-            .unwrap_or_else(|| (Expr::value(Value::Null), Kind::Other))
+            .unwrap_or_else(|| (Expr::value(Value::Null), SqlType::Other))
     }
 
-    pub(super) fn no_signature(&mut self, name: &str, kinds: &[Kind], span: Span) {
+    pub(super) fn no_signature(&mut self, name: &str, kinds: &[SqlType], span: Span) {
         let what = if name.starts_with(char::is_alphabetic) { "function" } else { "operator" };
-        let kinds: Vec<_> = kinds.iter().map(Kind::to_string).collect();
+        let kinds: Vec<_> = kinds.iter().map(SqlType::to_string).collect();
         let message = format!("there is no {what} {name} for ({})", kinds.join(", "));
         let error = SqlError::at(SqlErrorCode::UnknownFunction, span, message);
         self.errors.push(error.with_help("cast the arguments to other types"));
@@ -248,22 +256,30 @@ impl Resolver<'_> {
         &mut self,
         found: &Match,
         arguments: impl Iterator<Item = &'e mut Expr>,
-        kinds: &[Kind],
+        kinds: &[SqlType],
     ) {
         for (index, (argument, kind)) in arguments.zip(kinds).enumerate() {
             match (found.signature.parameter(index), found.wanted(index)) {
                 (Parameter::Shared { .. }, Some(wanted)) => {
                     self.give_type(argument, kind, &wanted);
                     self.match_float(argument, kind, &wanted, Purpose::Value);
+                    match_padding(argument, kind, &wanted);
+                }
+                (_, Some(SqlType::Text))
+                    if index == 0
+                        && matches!(kind, SqlType::Bpchar(_))
+                        && KEEP_PADDING.contains(&found.signature.name) =>
+                {
+                    pad(argument, kind);
                 }
                 // A function that reads JSON checks it, and binding converts what only it knows.
-                (_, Some(Kind::Json)) if kind.is_text() => {}
-                (_, Some(wanted)) if *kind == Kind::Other && wanted != Kind::Jsonb => {}
+                (_, Some(SqlType::Json)) if kind.is_text() => {}
+                (_, Some(wanted)) if *kind == SqlType::Other && wanted != SqlType::Jsonb => {}
                 (_, Some(wanted)) => self.convert(argument, kind, &wanted),
-                (Parameter::String, _) => self.convert(argument, kind, &Kind::Text),
+                (Parameter::String, _) => self.convert(argument, kind, &SqlType::Text),
                 (Parameter::Output, _) => *argument = self.output(taken(argument), kind),
                 (Parameter::Outputs, _) => {
-                    self.give_type(argument, kind, &Kind::Text.array());
+                    self.give_type(argument, kind, &SqlType::Text.array());
                     *argument = self.outputs(taken(argument), kind);
                 }
                 (Parameter::ToJson | Parameter::Record, _) => {
@@ -281,11 +297,11 @@ impl Resolver<'_> {
     }
 
     /// Asks a scalar function that PostgreSQL lacks, or that is the same in it, for its type.
-    fn built_in_kind(&self, function: &mut Function, name: &str, kinds: &[Kind]) -> Kind {
+    fn built_in_kind(&self, function: &mut Function, name: &str, kinds: &[SqlType]) -> SqlType {
         let found = self.context.functions.scalar(function_for(name, self.context.semantics()));
-        let Some(found) = found.filter(|_| !kinds.iter().any(|it| *it.leaf() == Kind::Other))
+        let Some(found) = found.filter(|_| !kinds.iter().any(|it| *it.leaf() == SqlType::Other))
         else {
-            return Kind::Other;
+            return SqlType::Other;
         };
         let fields: Vec<_> =
             kinds.iter().map(|kind| Arc::new(Field::new("", kind.arrow(), true))).collect();
@@ -298,8 +314,8 @@ impl Resolver<'_> {
                 scalar_arguments: &literals,
             })
         });
-        match result.map_or(Kind::Other, |field| Kind::of_arrow(field.data_type())) {
-            Kind::Numeric if !kinds.contains(&Kind::Numeric) => Kind::Decimal,
+        match result.map_or(SqlType::Other, |field| SqlType::of_arrow(field.data_type())) {
+            SqlType::Numeric if !kinds.contains(&SqlType::Numeric) => SqlType::Decimal,
             kind => kind,
         }
     }

@@ -15,8 +15,8 @@ use sqlparser::tokenizer::Span;
 use super::calls::values;
 use super::template::{literal, number, string, text};
 use crate::resolve::Resolver;
-use crate::resolve::kind::Kind;
 use crate::resolve::scope::{Columns, Scope};
+use rainstorm_core::sql_type::SqlType;
 
 /// The column that each table of the catalog has, but that `*` leaves out.
 const TABLE_OID: &str = "tableoid";
@@ -69,7 +69,7 @@ impl Resolver<'_> {
     }
 
     /// Translates a name that is no column, but a call without parentheses or the id of a table.
-    pub(super) fn implicit_value(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Option<Kind> {
+    pub(super) fn implicit_value(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Option<SqlType> {
         let (qualifier, name) = match &*expr {
             Expr::Identifier(name) if Self::is_bare_call(name, scope) => {
                 *expr = call(&name.value.to_lowercase(), Vec::new(), name.span);
@@ -87,7 +87,7 @@ impl Resolver<'_> {
             None => scope.relations.iter().find_map(|relation| relation.table_oid),
         })?;
         *expr = self.filled("CAST($0 AS BIGINT)", &[number(oid)]);
-        Some(Kind::Oid)
+        Some(SqlType::Oid)
     }
 
     /// Prepares a call of a function of the catalog, before its arguments are translated.
@@ -148,7 +148,7 @@ impl Resolver<'_> {
     }
 
     /// Replaces a translated call with its value, if that is the same for the whole statement.
-    pub(super) fn fold_constant(&mut self, expr: &mut Expr, name: &str, kind: &Kind) {
+    pub(super) fn fold_constant(&mut self, expr: &mut Expr, name: &str, kind: &SqlType) {
         let Expr::Function(function) = expr else { return };
         let span = function.name.span();
         let zone = self.kept_zone(function, name);
@@ -162,7 +162,7 @@ impl Resolver<'_> {
             Err(error) => zone.ok_or(error),
         };
         match value {
-            Ok(value) if *kind == Kind::Int => *expr = self.filled("CAST($0 AS INT)", &[value]),
+            Ok(value) if *kind == SqlType::Int => *expr = self.filled("CAST($0 AS INT)", &[value]),
             Ok(value) => *expr = self.filled("CAST($0 AS STRING)", &[value]),
             Err(error) => self.errors.push(error.or_at(span)),
         }
@@ -189,12 +189,12 @@ impl Resolver<'_> {
     }
 
     /// Returns the text of a value of one of the catalog's types, or the texts of an array of them.
-    pub(super) fn catalog_output(&self, value: &Expr, kind: &Kind) -> Option<Expr> {
+    pub(super) fn catalog_output(&self, value: &Expr, kind: &SqlType) -> Option<Expr> {
         let template = match (kind, kind.leaf()) {
-            (Kind::Vector { is_cast: false, .. }, _) => {
+            (SqlType::Vector { is_cast: false, .. }, _) => {
                 "postgres_array_to_string(CAST($0 AS ARRAY<STRING>), ' ', NULL)"
             }
-            (_, Kind::Named(of)) => &format!("pg_name_of_oid($0, '{of}')"),
+            (_, SqlType::Named(of)) => &format!("pg_name_of_oid($0, '{of}')"),
             _ => return None,
         };
         Some(self.filled(template, std::slice::from_ref(value)))
@@ -211,7 +211,7 @@ impl Resolver<'_> {
             let alias = Ident::with_quote_and_span('`', Span::empty(), &column.name);
             let mut expr = Expr::Identifier(alias.clone());
             if let Some(printed) = self.catalog_output(&expr, &column.kind) {
-                (expr, column.kind, is_changed) = (printed, Kind::Other, true);
+                (expr, column.kind, is_changed) = (printed, SqlType::Other, true);
             }
             items.push(SelectItem::ExprWithAlias { expr, alias });
         }

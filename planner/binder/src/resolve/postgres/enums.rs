@@ -10,20 +10,22 @@
 use rainstorm_catalog::{Relation, TableDefinition, text_sql};
 use rainstorm_core::postgres::array;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, unsupported};
-use sqlparser::ast::{DataType as SqlType, Expr, ObjectNamePart, Spanned};
+use sqlparser::ast::{DataType as TypeName, Expr, ObjectNamePart, Spanned};
 use sqlparser::tokenizer::Span;
 
 use super::calls::values;
 use super::template::{string, taken};
 use crate::context::Session;
 use crate::resolve::Resolver;
-use crate::resolve::kind::Kind;
 use crate::resolve::scope::Scope;
+use crate::resolve::types::named_type;
+use rainstorm_core::sql_type::{EnumType, SqlType};
 
-fn labels_sql(session: &Session, name: &str, span: Span) -> Result<String, SqlError> {
-    let labels = session.table(name).and_then(|table| table.enum_labels());
+fn labels_sql(session: &Session, of: &EnumType) -> Result<String, SqlError> {
+    let labels = of.labels.as_deref().or_else(|| session.table(&of.name)?.enum_labels());
     let labels = labels.ok_or_else(|| {
-        SqlError::at(SqlErrorCode::UnknownObject, span, format!("there is no type '{name}'"))
+        let message = format!("there is no type '{}'", of.name);
+        SqlError::at(SqlErrorCode::UnknownObject, Span::empty(), message)
     })?;
     let labels: Vec<_> = labels.iter().map(|label| text_sql(label)).collect();
     Ok(if labels.is_empty() {
@@ -37,36 +39,36 @@ fn labels_sql(session: &Session, name: &str, span: Span) -> Result<String, SqlEr
 ///
 /// # Errors
 /// If the type does not exist.
-pub fn enum_position_sql(session: &Session, name: &str, value: &str) -> Result<String, SqlError> {
-    Ok(format!(
-        "postgres_enum({value}, {}, {})",
-        labels_sql(session, name, Span::empty())?,
-        text_sql(name)
-    ))
+pub fn enum_position_sql(
+    session: &Session,
+    of: &EnumType,
+    value: &str,
+) -> Result<String, SqlError> {
+    Ok(format!("postgres_enum({value}, {}, {})", labels_sql(session, of)?, text_sql(&of.name)))
 }
 
 impl Resolver<'_> {
     /// Returns the enum type that a cast names.
-    pub(super) fn enum_type(&self, data_type: &SqlType) -> Option<Kind> {
-        let SqlType::Custom(name, _) = data_type else { return None };
+    pub(super) fn enum_type(&self, data_type: &TypeName) -> Option<SqlType> {
+        let TypeName::Custom(name, _) = data_type else { return None };
         let parts =
             name.0.iter().filter_map(ObjectNamePart::as_ident).map(|part| part.value.clone());
-        let is_built_in = Kind::named(&data_type.to_string()) != Kind::Other;
+        let is_built_in = named_type(&data_type.to_string()) != SqlType::Other;
         match (!is_built_in)
             .then(|| self.context.session.named_relation(&parts.collect::<Vec<_>>()))??
         {
             Relation::Table(table) if table.enum_labels().is_some() => {
-                Some(Kind::Enum(table.name.as_str().into()))
+                Some(SqlType::of_enum(&table.name))
             }
             _ => None,
         }
     }
 
-    /// Returns the template of the position of a value, if its kind is an enum.
-    pub(super) fn enum_position(&mut self, kind: &Kind) -> Option<String> {
+    /// Returns the template of the position of a value, if its type is an enum.
+    pub(super) fn enum_position(&mut self, kind: &SqlType) -> Option<String> {
         let is_nested = match kind {
-            Kind::Record(kinds) => kinds.iter().any(Kind::is_enum),
-            _ => kind.element().is_some_and(Kind::is_enum),
+            SqlType::Record(kinds) => kinds.iter().any(SqlType::is_enum),
+            _ => kind.element().is_some_and(SqlType::is_enum),
         };
         if is_nested {
             self.errors.push(unsupported(
@@ -74,8 +76,8 @@ impl Resolver<'_> {
                 "ordering a row or an array that has an enum is not supported",
             ));
         }
-        let Kind::Enum(name) = kind else { return None };
-        enum_position_sql(self.context.session, name, "$0")
+        let SqlType::Enum(of) = kind else { return None };
+        enum_position_sql(self.context.session, of, "$0")
             .map_err(|error| self.errors.push(error))
             .ok()
     }
@@ -84,13 +86,13 @@ impl Resolver<'_> {
     pub(super) fn check_row_key(&mut self, key: &Expr, scope: &Scope<'_>) {
         let kinds =
             super::rows::fields_of(key).into_iter().filter_map(|field| scope.column_of(field));
-        self.enum_position(&Kind::Record(kinds.map(|column| column.kind.clone()).collect()));
+        self.enum_position(&SqlType::Record(kinds.map(|column| column.kind.clone()).collect()));
     }
 
-    /// Replaces values that are ordered with their positions, if their kind is an enum.
+    /// Replaces values that are ordered with their positions, if their type is an enum.
     pub(super) fn order_by_labels<'e>(
         &mut self,
-        kind: &Kind,
+        kind: &SqlType,
         exprs: impl IntoIterator<Item = &'e mut Expr>,
     ) {
         let Some(template) = self.enum_position(kind) else { return };
@@ -100,36 +102,41 @@ impl Resolver<'_> {
     }
 
     /// Converts a string to an enum.
-    pub(super) fn check_label(&mut self, expr: &mut Expr, from: &Kind, to: &Kind) {
-        let Kind::Enum(name) = to else { return };
+    pub(super) fn check_label(&mut self, expr: &mut Expr, from: &SqlType, to: &SqlType) {
+        let SqlType::Enum(of) = to else { return };
         if let Some(label) = string(expr) {
-            self.require_label(name, label, expr.span());
+            self.require_label(of, label, expr.span());
         } else if from != to {
-            self.convert(expr, from, &Kind::Text);
+            self.convert(expr, from, &SqlType::Text);
             let Some(position) = self.enum_position(to) else { return };
             *expr = self.filled(&format!("CASE WHEN {position} > 0 THEN $0 END"), &[taken(expr)]);
         }
     }
 
-    /// Checks the labels in a constant array that is compared with a value of this kind, if that is an enum.
-    pub(super) fn check_listed_labels(&mut self, list: &Expr, kind: &Kind) {
-        let Kind::Enum(name) = kind else { return };
+    /// Checks the labels in a constant array that is compared with a value of this type, if that is an enum.
+    pub(super) fn check_listed_labels(&mut self, list: &Expr, kind: &SqlType) {
+        let SqlType::Enum(of) = kind else { return };
         match list {
             Expr::Array(array) => {
                 for label in array.elem.iter().filter_map(string) {
-                    self.require_label(name, label, list.span());
+                    self.require_label(of, label, list.span());
                 }
             }
             Expr::Nested(inner) => self.check_listed_labels(inner, kind),
             _ => {
                 for label in string(list).and_then(array::parse).into_iter().flatten().flatten() {
-                    self.require_label(name, &label, list.span());
+                    self.require_label(of, &label, list.span());
                 }
             }
         }
     }
 
-    fn require_label(&mut self, name: &str, label: &str, span: Span) {
+    fn require_label(&mut self, of: &EnumType, label: &str, span: Span) {
+        // A source may not have seen a new label yet.
+        if of.labels.is_some() {
+            return;
+        }
+        let name = &of.name;
         // Unlike a lookup by name, this adds no dependency.
         let definition = self.context.session.layers().find_map(|layer| layer.exact_table(name));
         let labels = definition.map(AsRef::as_ref).and_then(TableDefinition::enum_labels);
@@ -144,18 +151,18 @@ impl Resolver<'_> {
         &mut self,
         expr: &mut Expr,
         name: &str,
-        kinds: &[Kind],
-    ) -> Option<Kind> {
-        let (Expr::Function(function), kind) = (&mut *expr, Kind::common(kinds)) else {
+        kinds: &[SqlType],
+    ) -> Option<SqlType> {
+        let (Expr::Function(function), kind) = (&mut *expr, SqlType::common(kinds)) else {
             return None;
         };
-        let Kind::Enum(type_name) = &kind else { return None };
+        let SqlType::Enum(of) = &kind else { return None };
         let is_range = name == "enum_range" && kinds.len() == 1;
         (is_range || ["min", "max", "least", "greatest"].contains(&name)).then_some(())?;
-        let labels = labels_sql(self.context.session, type_name, Span::empty()).ok()?;
+        let labels = labels_sql(self.context.session, of).ok()?;
         if is_range {
             *expr = self.filled(&labels, &[]);
-            return Some(Kind::Text.array());
+            return Some(SqlType::Text.array());
         }
         self.order_by_labels(&kind, values(function));
         *expr = self.filled(&format!("array_element({labels}, $0)"), &[taken(expr)]);

@@ -1,4 +1,4 @@
-//! Finds the kind of each part of an expression, and translates the special forms of SQL.
+//! Finds the type of each part of an expression, and translates the special forms of SQL.
 
 use rainstorm_catalog::syntax::pin::Pin;
 use rainstorm_core::semantics::SemanticsVersion;
@@ -11,25 +11,28 @@ use sqlparser::ast::{
     UnaryOperator, Value,
 };
 
-use super::casts::{array_of, decimal_literal};
+use super::casts::{array_of, decimal_literal, fits_decimal};
+use super::characters::match_padding;
 use super::each_operand;
 use super::floats::Purpose;
+use super::jsonb::to_key_of;
 use super::template::{literal, number, string, taken, text};
 use crate::resolve::Resolver;
-use crate::resolve::kind::Kind;
 use crate::resolve::scope::Scope;
+use crate::resolve::types::named_type;
+use rainstorm_core::sql_type::{Length, SqlType};
 
 /// The largest index of an array.
 const INDEX_MAX: i32 = i32::MAX;
 
 impl Resolver<'_> {
-    /// Translates an expression, and returns its kind.
-    pub(super) fn typed(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+    /// Translates an expression, and returns its type.
+    pub(super) fn typed(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
         if let Some(kind) = self.implicit_value(expr, scope) {
             return kind;
         }
         match expr {
-            _ if Pin::of_expr(expr).is_some() => Kind::Other,
+            _ if Pin::of_expr(expr).is_some() => SqlType::Other,
 
             Expr::Identifier(_) => self.column(expr, scope),
             Expr::CompoundIdentifier(names) => qualified_kind(names, scope),
@@ -56,18 +59,18 @@ impl Resolver<'_> {
             }
             Expr::InList { expr, list, .. } => {
                 let purpose = Purpose::of_list(list);
-                self.comparable_for([&mut **expr].into_iter().chain(list), purpose, scope);
-                Kind::Boolean
+                self.unify([&mut **expr].into_iter().chain(list), purpose, scope);
+                SqlType::Boolean
             }
             Expr::InSubquery { expr, subquery, .. } => {
                 self.in_query(expr, subquery, scope);
-                Kind::Boolean
+                SqlType::Boolean
             }
             Expr::Between { expr, low, high, .. } => {
                 let low = if let Expr::Prefixed { value, .. } = &mut **low { value } else { low };
                 let kind = self.comparable([&mut **expr, &mut *low, &mut **high], scope);
                 self.order_by_labels(&kind, [&mut **expr, low, high]);
-                Kind::Boolean
+                SqlType::Boolean
             }
             Expr::IsDistinctFrom(left, right) | Expr::IsNotDistinctFrom(left, right) => {
                 self.compared([&mut **left, right], scope)
@@ -91,31 +94,47 @@ impl Resolver<'_> {
 
     /// Translates the operands of an expression, and nothing else.
     pub(super) fn operands(&mut self, expr: &mut Expr, scope: &Scope<'_>) {
-        each_operand(expr, 1, |operand| drop(self.typed(operand, scope)));
+        let mut keeps_padding =
+            matches!(expr, Expr::Like { .. } | Expr::ILike { .. } | Expr::SimilarTo { .. });
+        each_operand(expr, 1, |operand| {
+            let own = self.typed(operand, scope);
+            let to = if std::mem::take(&mut keeps_padding) {
+                SqlType::Bpchar(None)
+            } else {
+                SqlType::Text
+            };
+            match_padding(operand, &own, &to);
+        });
     }
 
-    /// Translates expressions that need one type, and gives it to the untyped ones.
+    /// Translates expressions that need one type, and gives it to the untyped ones. Unless they are
+    /// values, it replaces them with their keys.
     pub(super) fn unify<'e>(
         &mut self,
         exprs: impl IntoIterator<Item = &'e mut Expr>,
         purpose: Purpose,
         scope: &Scope<'_>,
-    ) -> Kind {
+    ) -> SqlType {
         let typed = exprs.into_iter().map(|expr| (self.typed(expr, scope), expr));
         let typed: Vec<_> = typed.collect();
-        let common = Kind::common(typed.iter().map(|(kind, _)| kind));
+        let common = SqlType::common(typed.iter().map(|(kind, _)| kind));
         for (kind, expr) in typed {
             self.give_type(expr, &kind, &common);
             self.match_float(expr, &kind, &common, purpose);
+            if purpose != Purpose::Value && self.has_key(&common) {
+                to_key_of(expr, &kind, &common);
+            } else {
+                match_padding(expr, &kind, &common);
+            }
         }
         common
     }
 
     /// Gives a string literal the type of its context. The default dialect converts other values.
-    pub(super) fn give_type(&mut self, expr: &mut Expr, from: &Kind, to: &Kind) {
+    pub(super) fn give_type(&mut self, expr: &mut Expr, from: &SqlType, to: &SqlType) {
         self.note_parameter(expr, to);
         let applies = self.is_postgres() || to.is_logical() || to.is_enum();
-        if applies && *from == Kind::Untyped && string(expr).is_some() {
+        if applies && *from == SqlType::Untyped && string(expr).is_some() {
             self.convert(expr, from, to);
         }
     }
@@ -124,27 +143,27 @@ impl Resolver<'_> {
         &mut self,
         exprs: impl IntoIterator<Item = &'e mut Expr>,
         scope: &Scope<'_>,
-    ) -> Kind {
+    ) -> SqlType {
         self.comparable(exprs, scope);
-        Kind::Boolean
+        SqlType::Boolean
     }
 
-    pub(super) fn refuse(&mut self, expr: &Expr, what: &str) -> Kind {
+    pub(super) fn refuse(&mut self, expr: &Expr, what: &str) -> SqlType {
         let message = format!("{what} is not supported");
         self.errors.push(SqlError::at(SqlErrorCode::Unsupported, expr.span(), message));
-        Kind::Other
+        SqlType::Other
     }
 
-    /// Returns the kind of a column. The name of a relation stands for its whole row.
-    fn column(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
-        let Expr::Identifier(name) = expr else { return Kind::Other };
+    /// Returns the type of a column. The name of a relation stands for its whole row.
+    fn column(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
+        let Expr::Identifier(name) = expr else { return SqlType::Other };
         if let Some(kind) = scope.kind_of(None, &name.value) {
             return kind;
         }
         let relation = scope.chain().find_map(|scope| scope.relation(&name.value));
         let Some(relation) = relation.filter(|it| !scope.is_open() && !it.columns.list.is_empty())
         else {
-            return Kind::Other;
+            return SqlType::Other;
         };
         let column = |column: &str| {
             Expr::CompoundIdentifier(vec![name.clone(), Ident::with_quote('`', column)])
@@ -155,33 +174,37 @@ impl Resolver<'_> {
             return only.kind.clone();
         }
         if !self.is_postgres() && !self.takes_rows {
-            return Kind::Other;
+            return SqlType::Other;
         }
         let fields = columns.iter().flat_map(|it| [text(&it.name), column(&it.name)]);
         *expr = call("named_struct", fields.collect(), name.span);
-        Kind::Record(columns.iter().map(|column| column.kind.clone()).collect())
+        SqlType::Record(columns.iter().map(|column| column.kind.clone()).collect())
     }
 
-    fn value(&mut self, expr: &mut Expr) -> Kind {
+    fn value(&mut self, expr: &mut Expr) -> SqlType {
         match literal(expr) {
-            Some(Value::Number(digits, _)) if digits.parse::<i32>().is_ok() => Kind::Int,
-            Some(Value::Number(digits, _)) if digits.parse::<i64>().is_ok() => Kind::BigInt,
+            Some(Value::Number(digits, _)) if digits.parse::<i32>().is_ok() => SqlType::Int,
+            Some(Value::Number(digits, _)) if digits.parse::<i64>().is_ok() => SqlType::BigInt,
             Some(Value::Number(digits, _)) if digits.contains(['e', 'E']) => {
-                let Some(exact) = decimal_literal(digits).filter(|_| self.is_postgres()) else {
-                    return Kind::Double;
+                // No decimal has the digits of a very small number.
+                let is_lost = self.has_exact_types() && !fits_decimal(digits);
+                let Some(exact) =
+                    decimal_literal(digits).filter(|_| self.is_postgres() && !is_lost)
+                else {
+                    return SqlType::Double;
                 };
                 *expr = exact;
-                Kind::Decimal
+                SqlType::Decimal
             }
-            Some(Value::Number(..)) => Kind::Decimal,
-            Some(Value::Boolean(_)) => Kind::Boolean,
-            Some(Value::HexStringLiteral(_)) => Kind::Bytes,
-            _ => Kind::Untyped,
+            Some(Value::Number(..)) => SqlType::Decimal,
+            Some(Value::Boolean(_)) => SqlType::Boolean,
+            Some(Value::HexStringLiteral(_)) => SqlType::Bytes(Length::Any),
+            _ => SqlType::Untyped,
         }
     }
 
-    fn unary(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
-        let Expr::UnaryOp { op, expr: operand } = expr else { return Kind::Other };
+    fn unary(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
+        let Expr::UnaryOp { op, expr: operand } = expr else { return SqlType::Other };
         let op = *op;
         // A minus binds more tightly than a power.
         if let (UnaryOperator::Minus, Expr::BinaryOp { left, .. }) = (op, &mut **operand)
@@ -198,10 +221,10 @@ impl Resolver<'_> {
                 *expr = negated;
                 kind
             }
-            UnaryOperator::Not => Kind::Boolean,
-            UnaryOperator::Minus if is_least => Kind::Int,
+            UnaryOperator::Not => SqlType::Boolean,
+            UnaryOperator::Minus if is_least => SqlType::Int,
             UnaryOperator::BitwiseNot
-                if kind == Kind::SmallInt
+                if kind == SqlType::SmallInt
                     && self.is_postgres()
                     && self.version() >= SemanticsVersion::V4 =>
             {
@@ -210,9 +233,9 @@ impl Resolver<'_> {
             }
             UnaryOperator::BitwiseNot if kind.is_integer() && self.is_postgres() => {
                 *expr = self.filled("-1 - $0", &[taken(operand)]);
-                Kind::common([&kind, &Kind::Int])
+                SqlType::common([&kind, &SqlType::Int])
             }
-            _ if kind == Kind::Untyped => Kind::Other,
+            _ if kind == SqlType::Untyped => SqlType::Other,
             _ => kind,
         }
     }
@@ -228,7 +251,7 @@ impl Resolver<'_> {
         Some(of_parts(length_of(interval)?.checked_neg()?, interval.value.span()))
     }
 
-    fn explicit_cast(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+    fn explicit_cast(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
         let (mut value, data_type, is_try) = match expr {
             Expr::Cast { expr, data_type, kind, .. } => {
                 (taken(expr), &*data_type, *kind == CastKind::TryCast)
@@ -236,12 +259,14 @@ impl Resolver<'_> {
             Expr::TypedString(literal) => {
                 (Expr::Value(literal.value.clone()), &literal.data_type, false)
             }
-            _ => return Kind::Other,
+            _ => return SqlType::Other,
         };
         let (sql, enum_type) = (self.spelling(data_type), self.enum_type(data_type));
-        let (from, to) = (self.typed(&mut value, scope), Kind::named(&sql));
-        if let Some(Kind::Enum(name)) = &enum_type {
-            self.errors.extend(crate::privileges::check_type(name).err());
+        let from = self.typed(&mut value, scope);
+        let target = self.cast_target(&sql);
+        let to = target.sql_type.clone();
+        if let Some(SqlType::Enum(of)) = &enum_type {
+            self.errors.extend(crate::privileges::check_type(&of.name).err());
         }
         if let Some(to) = enum_type.filter(|_| !is_try) {
             self.check_label(&mut value, &from, &to);
@@ -254,8 +279,8 @@ impl Resolver<'_> {
                 && (to.is_logical()
                     || to.leaf().is_oid()
                     || string(&value).is_some_and(|text| text.starts_with('{')));
-        if applies && !is_try && *to.leaf() != Kind::Other {
-            let kind = self.cast(&mut value, &from, &sql);
+        if applies && !is_try && *to.leaf() != SqlType::Other {
+            let kind = self.cast(&mut value, &from, &target);
             *expr = value;
             return kind;
         }
@@ -266,13 +291,14 @@ impl Resolver<'_> {
             **expr = value;
         }
         if self.is_postgres() {
-            to
+            // TRY_CAST is that of the default dialect, which pads a `CHAR(n)`.
+            to.without_modifiers()
         } else {
-            type_from_text(&sql).map_or(Kind::Other, |it| Kind::of_arrow(&it))
+            type_from_text(&sql).map_or(SqlType::Other, |it| SqlType::of_arrow(&it))
         }
     }
 
-    fn interval(&mut self, expr: &mut Expr) -> Kind {
+    fn interval(&mut self, expr: &mut Expr) -> SqlType {
         let has_fields = self.is_postgres() && self.version() >= SemanticsVersion::V4;
         if let Expr::Interval(interval) = expr
             && let Some(text) = string(&interval.value)
@@ -285,11 +311,11 @@ impl Resolver<'_> {
         {
             *expr = of_parts(parts, interval.value.span());
         }
-        Kind::Interval
+        SqlType::Interval
     }
 
-    fn array(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
-        let Expr::Array(array) = expr else { return Kind::Other };
+    fn array(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
+        let Expr::Array(array) = expr else { return SqlType::Other };
         let element = self.unify(&mut array.elem, Purpose::Value, scope).settled();
         if self.is_postgres() && element.element().is_some() {
             return self.refuse(expr, "an array of several dimensions");
@@ -297,8 +323,8 @@ impl Resolver<'_> {
         element.array()
     }
 
-    fn subscripts(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
-        let Expr::CompoundFieldAccess { root, access_chain } = expr else { return Kind::Other };
+    fn subscripts(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
+        let Expr::CompoundFieldAccess { root, access_chain } = expr else { return SqlType::Other };
         crate::resolve::names::column_of_relation(root, access_chain, scope);
         let mut kind = self.typed(root, scope);
         let mut done = 0;
@@ -312,7 +338,7 @@ impl Resolver<'_> {
                 }
                 Subscript::Slice { .. } => break,
             };
-            if !(matches!(kind, Kind::Jsonb | Kind::Name)
+            if !(matches!(kind, SqlType::Jsonb | SqlType::Name)
                 || kind.element().is_some() && (self.is_postgres() || kind.is_logical()))
             {
                 break;
@@ -335,11 +361,11 @@ impl Resolver<'_> {
                 each_operand(subscript, 0, |index| drop(self.typed(index, scope)));
             }
         }
-        Kind::Other
+        SqlType::Other
     }
 
     /// Translates the syntax that stands for a call, such as EXTRACT.
-    fn special_form(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Option<Kind> {
+    fn special_form(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Option<SqlType> {
         let no_unit = CeilFloorKind::DateTimeField(DateTimeField::NoDateTime);
         if !self.is_postgres() {
             return None;
@@ -377,27 +403,27 @@ impl Resolver<'_> {
         *expr = value;
         let Some(field) = field else { return Some(kind) };
         let places = match field.trim_end_matches('s') {
-            "epoch" if kinds[1] == Kind::Date => 0,
+            "epoch" if kinds[1] == SqlType::Date => 0,
             "epoch" | "second" => 6,
             "millisecond" => 3,
             _ => 0,
         };
         *expr =
             self.filled(&format!("CAST($0 AS DECIMAL({}, {places}))", 14 + places), &[taken(expr)]);
-        Some(Kind::Decimal)
+        Some(SqlType::Decimal)
     }
 
     /// Translates `x LIKE ANY (ARRAY[…])` to a disjunction.
-    fn like_any(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+    fn like_any(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
         let (Expr::Like { any, pattern, .. } | Expr::ILike { any, pattern, .. }) = expr else {
-            return Kind::Other;
+            return SqlType::Other;
         };
         let mut patterns = &mut **pattern;
         while let Expr::Nested(inner) = patterns {
             patterns = inner;
         }
         let kind = self.typed(patterns, scope);
-        self.convert(patterns, &kind, &Kind::Text.array());
+        self.convert(patterns, &kind, &SqlType::Text.array());
         let Expr::Array(patterns) = taken(patterns) else {
             return self.refuse(expr, "LIKE ANY without a list of patterns");
         };
@@ -410,14 +436,14 @@ impl Resolver<'_> {
             }
             test
         });
-        let tests = array_of(tests.collect(), &Kind::Boolean.array());
+        let tests = array_of(tests.collect(), &SqlType::Boolean.array());
         *expr = self.filled("true = ANY($0)", &[tests]);
-        Kind::Boolean
+        SqlType::Boolean
     }
 }
 
-/// Returns the kind of `relation.column`, or of a field of a column.
-pub(super) fn qualified_kind(names: &[Ident], scope: &Scope<'_>) -> Kind {
+/// Returns the type of `relation.column`, or of a field of a column.
+pub(super) fn qualified_kind(names: &[Ident], scope: &Scope<'_>) -> SqlType {
     let column = match names {
         [relation, column] => scope.kind_of(Some(&relation.value), &column.value),
         _ => None,
@@ -427,12 +453,12 @@ pub(super) fn qualified_kind(names: &[Ident], scope: &Scope<'_>) -> Kind {
 
 /// Returns whether a cast to a type was refused, or needs a literal of PostgreSQL.
 pub(super) fn is_new_type(sql: &str) -> bool {
-    let kind = Kind::named(sql);
+    let kind = named_type(sql);
     kind.is_logical() || kind.is_oid() || kind.element().is_some()
 }
 
-/// Returns the kind of an expression that has the same meaning in all dialects.
-fn kind_of_form(expr: &Expr) -> Kind {
+/// Returns the type of an expression that has the same meaning in all dialects.
+fn kind_of_form(expr: &Expr) -> SqlType {
     match expr {
         Expr::IsFalse(_)
         | Expr::IsNotFalse(_)
@@ -445,9 +471,9 @@ fn kind_of_form(expr: &Expr) -> Kind {
         | Expr::Like { .. }
         | Expr::ILike { .. }
         | Expr::SimilarTo { .. }
-        | Expr::Exists { .. } => Kind::Boolean,
-        Expr::Trim { .. } | Expr::Overlay { .. } | Expr::Substring { .. } => Kind::Text,
-        Expr::Position { .. } => Kind::Int,
-        _ => Kind::Other,
+        | Expr::Exists { .. } => SqlType::Boolean,
+        Expr::Trim { .. } | Expr::Overlay { .. } | Expr::Substring { .. } => SqlType::Text,
+        Expr::Position { .. } => SqlType::Int,
+        _ => SqlType::Other,
     }
 }

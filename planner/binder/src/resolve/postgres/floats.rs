@@ -8,13 +8,15 @@ use sqlparser::ast::{Expr, UnaryOperator};
 
 use super::template::literal;
 use crate::resolve::Resolver;
-use crate::resolve::kind::Kind;
+use rainstorm_core::sql_type::SqlType;
 
 /// Why expressions need one type.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Purpose {
     /// They are compared in pairs.
     Comparison,
+    /// One of them is searched among the others, which are constants of one type.
+    Search,
     /// They are values of one type, such as the results of a CASE or the elements of an array.
     Value,
 }
@@ -22,25 +24,25 @@ pub(super) enum Purpose {
 impl Purpose {
     /// PostgreSQL makes an array of a list of several constants. It compares other items one by one.
     pub(super) fn of_list(list: &[Expr]) -> Self {
-        if list.len() > 1 && list.iter().all(is_constant) { Self::Value } else { Self::Comparison }
+        if list.len() > 1 && list.iter().all(is_constant) { Self::Search } else { Self::Comparison }
     }
 }
 
 impl Resolver<'_> {
-    /// Converts an exact number if the common kind is a float.
+    /// Converts an exact number if the common type is a float.
     pub(super) fn match_float(
         &mut self,
         expr: &mut Expr,
-        own: &Kind,
-        common: &Kind,
+        own: &SqlType,
+        common: &SqlType,
         purpose: Purpose,
     ) {
         if !self.is_postgres() || self.version() < SemanticsVersion::V4 || !common.is_float() {
             return;
         }
         match (purpose, common) {
-            (Purpose::Comparison, Kind::Real) if own.is_integer() || own.is_decimal() => {
-                self.convert(expr, own, &Kind::Double);
+            (Purpose::Comparison, SqlType::Real) if own.is_integer() || own.is_decimal() => {
+                self.convert(expr, own, &SqlType::Double);
             }
             _ if own.is_decimal() => self.convert(expr, own, common),
             _ => {}

@@ -12,11 +12,11 @@ use super::signatures::{Match, signatures};
 use super::template::taken;
 use crate::resolve::Resolver;
 use crate::resolve::expression::is_built_in;
-use crate::resolve::kind::Kind;
 use crate::resolve::scope::{Columns, OutputColumn, Scope};
+use rainstorm_core::sql_type::SqlType;
 
-/// The rows of a function: their array, and the name and kind of each column.
-type Rows = (Expr, Vec<(Option<&'static str>, Kind)>);
+/// The rows of a function: their array, and the name and type of each column.
+type Rows = (Expr, Vec<(Option<&'static str>, SqlType)>);
 
 impl Resolver<'_> {
     /// Translates a function or an UNNEST, and returns its columns if they are known.
@@ -29,10 +29,12 @@ impl Resolver<'_> {
             TableFactor::UNNEST { array_exprs, alias, with_ordinality, .. } => {
                 let kinds: Vec<_> =
                     array_exprs.iter_mut().map(|array| self.translate(array, scope)).collect();
-                let is_plain =
-                    |kind: &Kind| self.is_postgres() && *kind != Kind::Other || kind.is_logical();
-                let element =
-                    |kind: &Kind| Some((None, kind.element().filter(|it| is_plain(it))?.clone()));
+                let is_plain = |kind: &SqlType| {
+                    self.is_postgres() && *kind != SqlType::Other || kind.is_logical()
+                };
+                let element = |kind: &SqlType| {
+                    Some((None, kind.element().filter(|it| is_plain(it))?.clone()))
+                };
                 let columns = kinds.iter().map(element).collect::<Option<Vec<_>>>()?;
                 return Some(name_columns("unnest", &columns, alias, *with_ordinality));
             }
@@ -76,12 +78,12 @@ impl Resolver<'_> {
         }
         if !signatures(&name).iter().any(|signature| signature.returns_set) {
             let kind = self.typed(&mut expr, scope).settled();
-            return Some((array_of(vec![expr], &Kind::Other), vec![(None, kind)]));
+            return Some((array_of(vec![expr], &SqlType::Other), vec![(None, kind)]));
         }
         let kinds = self.arguments(function, &name, scope);
         let Some(found) = Match::best(&name, &kinds, self.version()) else {
             self.no_signature(&name, &kinds, span);
-            return Some((array_of(Vec::new(), &Kind::Other), vec![(None, Kind::Other)]));
+            return Some((array_of(Vec::new(), &SqlType::Other), vec![(None, SqlType::Other)]));
         };
         self.convert_arguments(&found, values(function), &kinds);
         let arguments: Vec<_> = values(function).map(taken).collect();
@@ -92,7 +94,7 @@ impl Resolver<'_> {
 /// Completes the alias with a name for each column, and returns the columns.
 fn name_columns(
     function: &str,
-    columns: &[(Option<&str>, Kind)],
+    columns: &[(Option<&str>, SqlType)],
     alias: &mut Option<TableAlias>,
     is_numbered: bool,
 ) -> Columns {
@@ -103,7 +105,7 @@ fn name_columns(
         at: None,
     });
     let unnamed = if columns.len() == 1 { alias.name.value.clone() } else { function.to_owned() };
-    let numbering = is_numbered.then_some((Some("ordinality"), Kind::BigInt));
+    let numbering = is_numbered.then_some((Some("ordinality"), SqlType::BigInt));
     let mut list = Vec::new();
     for (index, (name, kind)) in columns.iter().cloned().chain(numbering).enumerate() {
         if index == alias.columns.len() {

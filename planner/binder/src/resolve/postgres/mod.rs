@@ -1,6 +1,6 @@
 //! Translates PostgreSQL's SQL to the default dialect, so that no later phase knows its dialect.
 //!
-//! The translation finds the [`Kind`] of each expression, and rewrites it by PostgreSQL's rules:
+//! The translation finds the [`SqlType`] of each expression, and rewrites it by PostgreSQL's rules:
 //!
 //! ```text
 //! total / 2 > '1.5'  =>  postgres_divide(total, CAST(2 AS DECIMAL(10, 0))) > CAST('1.5' AS DECIMAL(2, 1))
@@ -9,17 +9,19 @@
 //! In the other dialects it rewrites only what they lack: PostgreSQL's own functions and operators,
 //! and values of `json`, `jsonb` and `uuid`.
 //!
-//! - `expression`: walks an expression; `operators`, `calls`, `casts`, `floats` and `rows` translate
+//! - `expression`: walks an expression; `operators`, `calls`, `casts`, `output`, `floats` and `rows` translate
 //!   its parts
 //! - `signatures`: the table of functions and operators, whose right sides `template` fills
 //! - `query` and `select`: the rules for whole clauses
-//! - `catalog`: the functions and types of `pg_catalog`; `enums`: the order of enums
+//! - `catalog`: the functions and types of `pg_catalog`; `enums`: the order of enums;
+//!   `characters`: the padding of `char(n)`
 //! - `from`: functions in FROM; `names`: the names of columns; `jsonb`: comparisons of `jsonb`
 //! - `sql_json`: JSON_VALUE, JSON_QUERY and JSON_EXISTS
 
 mod calls;
 mod casts;
 mod catalog;
+mod characters;
 mod enums;
 mod expression;
 mod floats;
@@ -28,6 +30,7 @@ mod jsonb;
 mod names;
 mod numeric_booleans;
 mod operators;
+mod output;
 mod query;
 mod rows;
 mod select;
@@ -47,13 +50,12 @@ pub use self::catalog::sequence_name;
 pub use self::enums::enum_position_sql;
 pub(super) use self::names::column_name;
 use self::numeric_booleans::as_numbers;
-pub use self::query::Target;
 pub(super) use self::select::{group_by_dependents, order_by_input, unnest_apart};
 use self::signatures::signatures;
 use super::Resolver;
 use super::expression::is_built_in;
-use super::kind::Kind;
 use super::scope::Scope;
+use rainstorm_core::sql_type::SqlType;
 
 /// Returns whether PostgreSQL has a function that we translate.
 pub(crate) fn is_known(name: &str) -> bool {
@@ -74,13 +76,18 @@ impl Resolver<'_> {
         self.context.semantics().version
     }
 
+    /// Returns whether types have all their modifiers, as in the dialect `postgres` from version 5 on.
+    pub(super) fn has_exact_types(&self) -> bool {
+        self.is_postgres() && self.version() >= SemanticsVersion::V5
+    }
+
     /// Translates the expressions in a part of a statement.
     pub(super) fn translate_all<T: VisitMut>(&mut self, node: &mut T, scope: &Scope<'_>) {
         each_operand(node, 0, |expr| drop(self.translate(expr, scope)));
     }
 
-    /// Translates an expression, and returns its kind.
-    pub(super) fn translate(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+    /// Translates an expression, and returns its type.
+    pub(super) fn translate(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
         if scope.has_numeric_boolean() {
             as_numbers(expr, scope);
         }
@@ -96,7 +103,7 @@ impl Resolver<'_> {
         if self.is_postgres() || is_leaf || visit_expressions(expr, is_new).is_break() {
             return self.typed(expr, scope);
         }
-        Kind::Other
+        SqlType::Other
     }
 
     /// Returns whether the other dialects may need a translation of this part of an expression.
@@ -137,8 +144,8 @@ impl Resolver<'_> {
         }
     }
 
-    /// Resolves a subquery now, because the translation needs the kinds of its columns.
-    fn subquery_kinds(&mut self, query: &mut Query, scope: &Scope<'_>) -> Vec<Kind> {
+    /// Resolves a subquery now, because the translation needs the types of its columns.
+    fn subquery_kinds(&mut self, query: &mut Query, scope: &Scope<'_>) -> Vec<SqlType> {
         let columns = self.query(query, Some(scope));
         query.format_clause = Some(FormatClause::Null);
         columns.list.into_iter().map(|column| column.kind.settled()).collect()

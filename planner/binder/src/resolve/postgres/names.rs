@@ -4,7 +4,7 @@ use sqlparser::ast::{
     AccessExpr, BinaryOperator, DataType, Expr, SelectItem, SetExpr, TrimWhereField, Value,
 };
 
-use crate::resolve::kind::Kind;
+use crate::resolve::types::named_type;
 
 const UNNAMED: &str = "?column?";
 
@@ -72,7 +72,7 @@ fn fallback(expr: &Expr) -> Option<&'static str> {
         (_, sql) if sql.starts_with("CHAR") && !sql.contains("VARYING") => Some("bpchar"),
         (_, "DECIMAL") => Some("numeric"),
         (_, "name") => Some("name"),
-        (_, sql) => Kind::named(sql).short_name(),
+        (_, sql) => named_type(sql).short_name(),
     };
     match expr {
         Expr::Nested(expr) | Expr::CompoundFieldAccess { root: expr, .. } => fallback(expr),

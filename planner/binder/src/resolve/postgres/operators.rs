@@ -1,24 +1,26 @@
 //! Translates binary operators.
 
 use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_functions::values::COMPARE;
+use rainstorm_parser::parse::call;
 use rainstorm_parser::parse::interval::multiply;
 use rainstorm_parser::parse::json::as_json_test;
 use sqlparser::ast::{BinaryOperator as Op, Expr, Spanned as _, Value};
 
-use super::jsonb::{select_keys, to_key};
+use super::jsonb::{select_keys, to_key_of};
 use super::signatures::Match;
-use super::template::{literal, operand, string, taken};
+use super::template::{literal, number, operand, string, taken};
 use crate::resolve::Resolver;
-use crate::resolve::kind::Kind;
 use crate::resolve::scope::Scope;
+use rainstorm_core::sql_type::SqlType;
 
 impl Resolver<'_> {
-    pub(super) fn binary(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+    pub(super) fn binary(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
         let is_json_test = as_json_test(expr).is_some();
-        let Expr::BinaryOp { left, op, right } = expr else { return Kind::Other };
+        let Expr::BinaryOp { left, op, right } = expr else { return SqlType::Other };
         if is_json_test {
             self.typed(left, scope);
-            return Kind::Boolean;
+            return SqlType::Boolean;
         }
         if is_comparison(op) {
             let is_ordering = !matches!(op, Op::Eq | Op::NotEq);
@@ -31,35 +33,35 @@ impl Resolver<'_> {
         }
         let kinds = [self.typed(left, scope), self.typed(right, scope)];
         if matches!(op, Op::And | Op::Or | Op::Overlaps) {
-            return Kind::Boolean;
+            return SqlType::Boolean;
         }
-        let is_number = |kind: &Kind| kind.is_number() || *kind == Kind::Untyped;
+        let is_number = |kind: &SqlType| kind.is_number() || *kind == SqlType::Untyped;
         let is_arithmetic =
             matches!(op, Op::Plus | Op::Minus | Op::Multiply | Op::Divide | Op::Modulo);
-        if is_arithmetic && kinds.iter().all(is_number) && kinds.iter().any(Kind::is_number) {
+        if is_arithmetic && kinds.iter().all(is_number) && kinds.iter().any(SqlType::is_number) {
             return self.arithmetic(expr, &kinds);
         }
         let (name, is_custom) = (op.to_string(), matches!(op, Op::Custom(_)));
         // Its plain form lets joins and filters see the length of the interval.
         let is_multiple =
             [&**left, right].into_iter().any(|it| matches!(literal(it), Some(Value::Number(..))));
-        if is_multiple && kinds.contains(&Kind::Int) && multiply(expr).is_some() {
-            return Kind::Interval;
+        if is_multiple && kinds.contains(&SqlType::Int) && multiply(expr).is_some() {
+            return SqlType::Interval;
         }
-        let is_open = kinds.contains(&Kind::Other) && !is_custom && is_arithmetic;
+        let is_open = kinds.contains(&SqlType::Other) && !is_custom && is_arithmetic;
         let found = Match::best(&name, &kinds, self.version()).filter(|_| !is_open);
-        let Expr::BinaryOp { left, right, .. } = expr else { return Kind::Other };
+        let Expr::BinaryOp { left, right, .. } = expr else { return SqlType::Other };
         match found {
             // The other dialects have arrows of their own for strings.
             _ if name.starts_with("->") && !self.is_postgres() && !kinds[0].is_logical() => {
-                Kind::Other
+                SqlType::Other
             }
             Some(found) if !self.applies(&found, &kinds) => {
                 found.columns().next().unwrap_or_default().1
             }
-            None if !is_custom && !kinds.iter().any(Kind::is_logical) => Kind::Other,
+            None if !is_custom && !kinds.iter().any(SqlType::is_logical) => SqlType::Other,
             _ => {
-                let (span, kind) = (left.span(), Kind::Other);
+                let (span, kind) = (left.span(), SqlType::Other);
                 let operands = vec![taken(left), taken(right)];
                 let (value, found) = self
                     .called(&name, operands, &kinds, span)
@@ -76,24 +78,34 @@ impl Resolver<'_> {
         right: &mut Expr,
         is_ordering: bool,
         scope: &Scope<'_>,
-    ) -> Kind {
+    ) -> SqlType {
         if let (Expr::Tuple(left), Expr::Tuple(right)) = (&mut *left, &mut *right)
             && left.len() == right.len()
         {
             for (left, right) in left.iter_mut().zip(right) {
                 self.comparison(left, right, is_ordering, scope);
             }
-            return Kind::Boolean;
+            return SqlType::Boolean;
         }
         let kind = self.comparable([&mut *left, &mut *right], scope);
         if is_ordering {
             self.order_by_labels(&kind, [&mut *left, right]);
         }
+        // The default dialect takes a NULL element for the least.
+        let element = kind.element().filter(|element| !element.is_float() && !element.is_json());
+        if is_ordering
+            && self.has_exact_types()
+            && element.is_some_and(|element| *element != SqlType::Other)
+        {
+            let span = left.span();
+            *left = call(COMPARE, vec![taken(left), taken(right)], span);
+            *right = number(0);
+        }
         match kind.leaf() {
-            kind if self.has_key(kind) => Kind::Boolean,
-            Kind::Json => self.refuse(left, "comparing json without a cast to jsonb"),
-            Kind::Jsonb if is_ordering => self.refuse(left, "ordering jsonb"),
-            _ => Kind::Boolean,
+            kind if self.has_key(kind) => SqlType::Boolean,
+            SqlType::Json => self.refuse(left, "comparing json without a cast to jsonb"),
+            SqlType::Jsonb if is_ordering => self.refuse(left, "ordering jsonb"),
+            _ => SqlType::Boolean,
         }
     }
 
@@ -102,54 +114,54 @@ impl Resolver<'_> {
         &mut self,
         bounds: impl Iterator<Item = &'e mut Expr>,
         scope: &Scope<'_>,
-    ) -> Kind {
+    ) -> SqlType {
         let bounds: Vec<_> = bounds.map(|bound| (self.typed(bound, scope), bound)).collect();
-        let times = bounds.iter().map(|(kind, _)| kind).filter(|kind| **kind != Kind::Interval);
-        let time = Kind::common(times);
+        let times = bounds.iter().map(|(kind, _)| kind).filter(|kind| **kind != SqlType::Interval);
+        let time = SqlType::common(times);
         for (kind, bound) in bounds {
             self.give_type(bound, &kind, &time);
         }
-        Kind::Boolean
+        SqlType::Boolean
     }
 
-    fn arithmetic(&mut self, expr: &mut Expr, kinds: &[Kind; 2]) -> Kind {
-        let Expr::BinaryOp { left, op, right } = expr else { return Kind::Other };
-        let mut kind = Kind::common(kinds);
+    fn arithmetic(&mut self, expr: &mut Expr, kinds: &[SqlType; 2]) -> SqlType {
+        let Expr::BinaryOp { left, op, right } = expr else { return SqlType::Other };
+        let mut kind = SqlType::common(kinds);
         if !self.is_postgres() {
             return kind;
         }
-        if kind == Kind::Real
-            && kinds.iter().any(|kind| !matches!(kind, Kind::Real | Kind::Untyped))
+        if kind == SqlType::Real
+            && kinds.iter().any(|kind| !matches!(kind, SqlType::Real | SqlType::Untyped))
         {
-            kind = Kind::Double;
+            kind = SqlType::Double;
         }
         let is_nonzero =
             matches!(literal(right), Some(Value::Number(digits, _)) if digits.parse() != Ok(0.0));
         let is_quotient = *op == Op::Divide && kind.is_decimal();
         for (value, own) in [&mut **left, right].into_iter().zip(kinds) {
-            if kind.is_float() || is_quotient || *own == Kind::Untyped {
+            if kind.is_float() || is_quotient || *own == SqlType::Untyped {
                 self.convert(value, own, &kind);
             }
             *value = operand(taken(value));
         }
         let template = match (&*op, &kind) {
             _ if is_quotient => "postgres_divide($0, $1)",
-            (Op::Divide, Kind::Double) if !is_nonzero => "postgres_divide_floats($0, $1)",
-            (Op::Divide, Kind::Real) if !is_nonzero => {
+            (Op::Divide, SqlType::Double) if !is_nonzero => "postgres_divide_floats($0, $1)",
+            (Op::Divide, SqlType::Real) if !is_nonzero => {
                 "CAST(postgres_divide_floats($0, $1) AS REAL)"
             }
             _ => return kind,
         };
         *expr = self.filled(template, &[taken(left), taken(right)]);
-        if is_quotient { Kind::Numeric } else { kind }
+        if is_quotient { SqlType::Numeric } else { kind }
     }
 
     /// Translates a comparison with ANY or ALL.
-    pub(super) fn quantified(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+    pub(super) fn quantified(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
         let (Expr::AnyOp { left, right, compare_op, .. } | Expr::AllOp { left, right, compare_op }) =
             expr
         else {
-            return Kind::Other;
+            return SqlType::Other;
         };
         let value = self.typed(left, scope);
         if self.version() >= SemanticsVersion::V5 {
@@ -165,25 +177,25 @@ impl Resolver<'_> {
             Expr::Subquery(_) => values.clone(),
             // A parameter becomes such an array.
             Expr::Array(array) if array.elem.iter().all(|item| literal(item).is_some()) => {
-                Kind::Untyped
+                SqlType::Untyped
             }
-            list if string(list).is_some() => Kind::Untyped,
+            list if string(list).is_some() => SqlType::Untyped,
             _ => values.element().cloned().unwrap_or_default(),
         };
-        let compares_keys = self.has_key(&Kind::common([&value, &other]));
+        let common = SqlType::common([&value, &other]);
         if string(right).is_some() {
             self.convert(right, &values, &value.clone().settled().array());
         } else if let Some(element) = values.element() {
             self.give_type(left, &value, element);
         }
-        if compares_keys {
-            to_key(left);
+        if self.has_key(&common) {
+            to_key_of(left, &value, &common);
             match &mut **right {
-                Expr::Subquery(query) => select_keys(query),
-                array => to_key(array),
+                Expr::Subquery(query) => select_keys(query, &other, &common),
+                array => to_key_of(array, &other, &common),
             }
         }
-        Kind::Boolean
+        SqlType::Boolean
     }
 }
 

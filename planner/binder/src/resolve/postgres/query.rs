@@ -1,39 +1,21 @@
 //! PostgreSQL's rules for whole clauses: the order of NULL, and the types of VALUES, of set
 //! operations and of assigned values.
 
-use rainstorm_catalog::{Column, TableDefinition};
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_parser::parse::{call, cast, custom_type, snippet};
-use rainstorm_parser::types::declared_length;
 use sqlparser::ast::{
     Expr, FunctionArgumentClause, FunctionArguments, GroupByExpr, Ident, LimitClause, OrderBy,
     OrderByExpr, OrderByKind, Query, Select, SelectItem, SetExpr, Spanned as _, TableFactor, Value,
     Values,
 };
 
+use super::characters::{match_padding, pad};
+use super::select::value_of;
 use super::template::{literal, number, string, taken};
 use crate::resolve::Resolver;
-use crate::resolve::kind::Kind;
 use crate::resolve::scope::{Columns, Scope};
-
-/// A column that a value is assigned to.
-#[derive(Debug, Clone)]
-pub struct Target {
-    kind: Kind,
-    declared: String,
-    /// The length that its values must not exceed. Other systems check their own tables.
-    length: Option<u64>,
-}
-
-impl Target {
-    pub fn of(table: &TableDefinition, column: &Column) -> Self {
-        let of_enum = table.enum_type_of(&column.name).map(|name| Kind::Enum(name.into()));
-        let kind = of_enum.unwrap_or_else(|| Kind::of_column(&column.declared, &column.data_type));
-        let length = declared_length(&column.declared)
-            .filter(|_| kind.is_text() && table.managed().is_some());
-        Self { kind, declared: column.declared.clone(), length }
-    }
-}
+use crate::resolve::types::{Target, named_type};
+use rainstorm_core::sql_type::SqlType;
 
 /// Sorts NULL as the greatest value, unless the key says where it goes.
 pub(super) fn nulls_last(key: &mut OrderByExpr) {
@@ -73,7 +55,7 @@ fn keep_cast(cell: &mut Expr) {
     match cell {
         Expr::Nested(inner) => keep_cast(inner),
         Expr::Cast { expr, data_type, .. }
-            if may_be_float(expr) && Kind::named(&data_type.to_string()).leaf().is_decimal() =>
+            if may_be_float(expr) && named_type(&data_type.to_string()).leaf().is_decimal() =>
         {
             let span = cell.span();
             *cell = call("coalesce", vec![taken(cell)], span);
@@ -104,13 +86,13 @@ impl Resolver<'_> {
         }
     }
 
-    /// Translates VALUES, and returns the kinds of its columns.
+    /// Translates VALUES, and returns the types of its columns.
     pub(in crate::resolve) fn translate_values(
         &mut self,
         values: &mut Values,
         targets: &[Option<Target>],
         scope: &Scope<'_>,
-    ) -> Vec<Kind> {
+    ) -> Vec<SqlType> {
         let width = values.rows.iter().map(|row| row.content.len()).max().unwrap_or(0);
         let column = |index: usize| {
             let cells = values.rows.iter_mut().filter_map(|row| row.content.get_mut(index));
@@ -119,17 +101,18 @@ impl Resolver<'_> {
                 // The common type of a float and an exact number would be a float.
                 let is_mixed = cells.iter().any(|(kind, _)| !kind.leaf().is_float());
                 for (kind, cell) in &mut cells {
-                    if is_mixed && self.round_floats(cell, kind, &target.kind) {
-                        **cell = cast(taken(cell), custom_type(target.declared.clone()));
+                    if is_mixed && self.round_floats(cell, kind, &target.sql_type) {
+                        **cell = cast(taken(cell), custom_type(target.sql()));
                     } else {
                         self.assign(cell, kind, target);
                     }
                 }
-                return Kind::Other;
+                return SqlType::Other;
             }
-            let common = Kind::common(cells.iter().map(|(kind, _)| kind));
+            let common = SqlType::common(cells.iter().map(|(kind, _)| kind));
             for (kind, cell) in &mut cells {
                 self.give_type(cell, kind, &common);
+                match_padding(cell, kind, &common);
             }
             common.settled()
         };
@@ -148,11 +131,14 @@ impl Resolver<'_> {
         others: &Columns,
     ) {
         for (index, (column, other)) in columns.list.iter_mut().zip(&others.list).enumerate() {
-            let common = Kind::common([&column.kind, &other.kind]);
+            let common = SqlType::common([&column.kind, &other.kind]);
             for (side, kind) in [(&mut *left, &column.kind), (&mut *right, &other.kind)] {
                 self.change_literals(side, index, &|resolver, literal| {
                     resolver.give_type(literal, kind, &common);
                 });
+                if *common.leaf() == SqlType::Bpchar(None) {
+                    self.change_values(side, index, &|_, value| pad(value, kind));
+                }
             }
             column.kind = common;
         }
@@ -165,25 +151,47 @@ impl Resolver<'_> {
         index: usize,
         change: &dyn Fn(&mut Self, &mut Expr),
     ) {
+        self.change_values(body, index, &|resolver, value| {
+            if string(value).is_some() {
+                let written = value.clone();
+                change(resolver, value);
+                if *value != written {
+                    resolver.names(value, &Scope::default());
+                }
+            }
+        });
+    }
+
+    /// Changes the expressions of a column of a resolved query, unless they come from `*`.
+    fn change_values(
+        &mut self,
+        body: &mut SetExpr,
+        index: usize,
+        change: &dyn Fn(&mut Self, &mut Expr),
+    ) {
         match body {
-            SetExpr::Query(query) => self.change_literals(&mut query.body, index, change),
+            SetExpr::Query(query) => self.change_values(&mut query.body, index, change),
             SetExpr::SetOperation { left, right, .. } => {
-                self.change_literals(left, index, change);
-                self.change_literals(right, index, change);
+                self.change_values(left, index, change);
+                self.change_values(right, index, change);
             }
             SetExpr::Select(select) => {
-                let mut values = select.projection.iter_mut().map_while(|item| match item {
-                    SelectItem::UnnamedExpr(expr) | SelectItem::ExprWithAlias { expr, .. } => {
-                        Some(expr)
+                let is_value = |item: &&mut SelectItem| value_of(item).is_some();
+                match select.projection.iter_mut().take_while(is_value).nth(index) {
+                    Some(SelectItem::ExprWithAlias { expr, .. }) => change(self, expr),
+                    Some(item) => {
+                        let SelectItem::UnnamedExpr(expr) = item else { return };
+                        let name = match &*expr {
+                            Expr::Identifier(name) => Some(name.clone()),
+                            Expr::CompoundIdentifier(names) => names.last().cloned(),
+                            _ => None,
+                        };
+                        change(self, expr);
+                        if let Some(alias) = name.filter(|_| matches!(expr, Expr::Function(_))) {
+                            *item = SelectItem::ExprWithAlias { expr: taken(expr), alias };
+                        }
                     }
-                    _ => None,
-                });
-                if let Some(value) = values.nth(index).filter(|value| string(value).is_some()) {
-                    let written = value.clone();
-                    change(self, value);
-                    if *value != written {
-                        self.names(value, &Scope::default());
-                    }
+                    None => {}
                 }
             }
             _ => {}
@@ -205,9 +213,9 @@ impl Resolver<'_> {
             let name = Ident::with_quote('`', &column.name);
             let mut expr = Expr::Identifier(name.clone());
             match targets.get(index).and_then(Option::as_ref) {
-                Some(target) if column.kind == Kind::Untyped => {
+                Some(target) if column.kind == SqlType::Untyped => {
                     self.change_literals(&mut query.body, index, &|resolver, it| {
-                        resolver.assign(it, &Kind::Untyped, target);
+                        resolver.assign(it, &SqlType::Untyped, target);
                     });
                 }
                 Some(target) => self.assign(&mut expr, &column.kind, target),
@@ -230,33 +238,46 @@ impl Resolver<'_> {
     }
 
     /// Converts a value for its column, where the assignment of the default dialect would differ.
-    pub(in crate::resolve) fn assign(&mut self, value: &mut Expr, from: &Kind, target: &Target) {
-        let (to, is_literal) = (&target.kind, *from == Kind::Untyped && string(value).is_some());
-        if *from == Kind::Untyped && !is_literal {
+    pub(in crate::resolve) fn assign(&mut self, value: &mut Expr, from: &SqlType, target: &Target) {
+        let (to, is_literal) =
+            (&target.sql_type, *from == SqlType::Untyped && string(value).is_some());
+        if *from == SqlType::Untyped && !is_literal {
             return;
         }
-        let is_new = to.is_logical() || (is_literal && to.element().is_some());
+        let is_written = target.is_of_sink && *from == SqlType::Interval;
+        let is_new = is_written || to.is_logical() || (is_literal && to.element().is_some());
         let rounds = to.leaf().is_integer() && (from.leaf().is_decimal() || from.leaf().is_float());
-        let drops_time = *to == Kind::Date && matches!(from, Kind::Timestamp | Kind::Instant);
-        let prints = to.is_text() && !to.is_enum() && !from.is_text() && *from != Kind::Other;
+        let drops_time = *to == SqlType::Date && from.is_timestamp();
+        let prints = to.is_text() && !to.is_enum() && !from.is_text() && *from != SqlType::Other;
         let is_corrected = self.is_postgres() && self.version() >= SemanticsVersion::V4;
         if self.round_floats(value, from, to) {
             return;
         }
         if is_corrected && from.is_decimal() && to.is_float() {
             self.convert(value, from, to);
-        } else if is_literal && self.is_postgres() && matches!(to, Kind::Timestamp | Kind::Instant)
-        {
-            self.cast(value, from, &target.declared);
+        } else if is_literal && self.is_postgres() && to.is_timestamp() {
+            self.cast(value, from, target);
         } else if is_new || self.is_postgres() && (is_literal || rounds || drops_time || prints) {
             match value {
-                Expr::Array(_) => drop(self.cast(value, from, &target.declared)),
+                // Unlike a cast, an assignment cuts no string.
+                Expr::Array(_) => {
+                    let sql_type = to
+                        .clone()
+                        .map_leaf(|leaf| if leaf.is_text() { SqlType::Text } else { leaf });
+                    self.cast(value, from, &Target { sql_type, ..target.clone() });
+                }
                 _ => self.convert(value, from, to),
             }
         }
+        if *from.leaf() == SqlType::Bpchar(None) {
+            match_padding(value, from, to);
+        }
+        // From version 5 on, the plan applies the length.
+        let is_limited =
+            self.is_postgres() && !self.has_exact_types() && target.is_managed && to.is_text();
         let text = string(value).filter(|_| !crate::samples::are_wanted());
         let fits = |length| text.is_some_and(|text| text.chars().count() as u64 <= length);
-        if let Some(length) = target.length.filter(|length| self.is_postgres() && !fits(*length)) {
+        if let Some(length) = to.length().filter(|length| is_limited && !fits(*length)) {
             *value = self.filled("postgres_fit($0, $1)", &[taken(value), number(length)]);
         }
     }

@@ -6,8 +6,8 @@ use sqlparser::ast::{
 
 use super::signatures::signatures;
 use crate::resolve::Resolver;
-use crate::resolve::kind::Kind;
 use crate::resolve::scope::Scope;
+use rainstorm_core::sql_type::SqlType;
 
 impl Resolver<'_> {
     /// Returns whether a call may return a set of rows.
@@ -16,9 +16,11 @@ impl Resolver<'_> {
     }
 
     /// Translates `IS [NOT] NULL`. It holds for a row if it holds for all its fields.
-    pub(super) fn null_test(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Kind {
+    pub(super) fn null_test(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
         let test = if matches!(expr, Expr::IsNull(_)) { Expr::IsNull } else { Expr::IsNotNull };
-        let (Expr::IsNull(operand) | Expr::IsNotNull(operand)) = expr else { return Kind::Other };
+        let (Expr::IsNull(operand) | Expr::IsNotNull(operand)) = expr else {
+            return SqlType::Other;
+        };
         self.typed(operand, scope);
         let tests = fields_of(operand).into_iter();
         let tests = tests.map(|field| test(Box::new(Expr::Nested(Box::new(field.clone())))));
@@ -30,7 +32,7 @@ impl Resolver<'_> {
         if let Some(all) = all {
             *expr = Expr::Nested(Box::new(all));
         }
-        Kind::Boolean
+        SqlType::Boolean
     }
 }
 

@@ -5,11 +5,13 @@ use std::sync::LazyLock;
 
 use rainstorm_core::semantics::SemanticsVersion;
 
-use crate::resolve::kind::Kind;
+use rainstorm_core::sql_type::SqlType;
+
+use crate::resolve::types::named_type;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Parameter {
-    Of(Kind),
+    Of(SqlType),
     /// `T`, or `T[]`.
     Shared {
         is_array: bool,
@@ -26,6 +28,7 @@ pub(super) enum Parameter {
 
 #[derive(Debug)]
 pub(super) struct Signature {
+    pub(super) name: &'static str,
     parameters: Vec<Parameter>,
     is_variadic: bool,
     /// The columns of the result, each with its name if it has one.
@@ -54,8 +57,8 @@ pub(super) fn signatures(name: &str) -> &'static [Signature] {
 /// A signature that fits the arguments of a call.
 pub(super) struct Match {
     pub(super) signature: &'static Signature,
-    /// The kind of `T`.
-    shared: Kind,
+    /// The type of `T`.
+    shared: SqlType,
     has_bare_numeric: bool,
 }
 
@@ -70,7 +73,7 @@ impl Parameter {
             "outputs" => Self::Outputs,
             "tojson" => Self::ToJson,
             "record" => Self::Record,
-            _ => Self::Of(Some(Kind::named(name)).filter(|kind| *kind != Kind::Other)?),
+            _ => Self::Of(Some(named_type(name)).filter(|kind| *kind != SqlType::Other)?),
         })
     }
 }
@@ -91,6 +94,7 @@ impl Signature {
             column.split_once(' ').map_or((None, column), |it| (Some(it.0), it.1))
         };
         let signature = Self {
+            name,
             parameters: named.map(Parameter::parse).collect::<Option<_>>()?,
             is_variadic: parameters.ends_with("..."),
             columns: result.trim_start_matches("setof ").split(", ").map(column).collect(),
@@ -112,7 +116,7 @@ impl Signature {
     }
 
     /// Returns the match and its rank, if the arguments fit.
-    fn fit(&'static self, arguments: &[Kind]) -> Option<(Match, usize)> {
+    fn fit(&'static self, arguments: &[SqlType]) -> Option<(Match, usize)> {
         if arguments.len() < self.fixed_count()
             || (!self.is_variadic && arguments.len() > self.fixed_count())
         {
@@ -123,12 +127,12 @@ impl Signature {
         let mut shared = Vec::new();
         for (parameter, kind) in pairs() {
             match (parameter, kind) {
-                (Parameter::Shared { is_array: true }, Kind::Array(element))
+                (Parameter::Shared { is_array: true }, SqlType::Array(element))
                 | (
                     Parameter::Shared { is_array: true } | Parameter::Vector,
-                    Kind::Vector { element, .. },
+                    SqlType::Vector { element, .. },
                 ) => shared.push(&**element),
-                (Parameter::Shared { is_array: true }, Kind::Untyped)
+                (Parameter::Shared { is_array: true }, SqlType::Untyped)
                     if arguments.iter().any(|kind| kind.element().is_some()) => {}
                 (Parameter::Shared { is_array: true } | Parameter::Vector, _) => return None,
                 (Parameter::Shared { .. }, kind) => shared.push(kind),
@@ -136,19 +140,26 @@ impl Signature {
             }
         }
         let (shared, has_bare_numeric) =
-            (Kind::common(shared), arguments.iter().any(|it| *it.leaf() == Kind::Numeric));
-        let found = Match { signature: self, shared: shared.settled(), has_bare_numeric };
+            (SqlType::common(shared), arguments.iter().any(|it| *it.leaf() == SqlType::Numeric));
+        let found =
+            Match { signature: self, shared: shared.settled().without_limits(), has_bare_numeric };
         let mut rank = 0;
         for (index, (parameter, kind)) in pairs().enumerate() {
             rank += match (found.wanted(index), kind) {
-                (Some(wanted), Kind::Untyped) if arguments.iter().any(|it| it.is_like(&wanted)) => {
+                (Some(wanted), SqlType::Untyped)
+                    if arguments.iter().any(|it| it.is_like(&wanted)) =>
+                {
                     2
                 }
-                (Some(wanted), Kind::Untyped) => usize::from(wanted.is_text()),
+                (Some(wanted), SqlType::Untyped) => usize::from(wanted.is_text()),
                 (Some(wanted), kind) if kind.is_like(&wanted) => 4,
                 (Some(_), _) if matches!(parameter, Parameter::Shared { .. }) => 0,
                 (Some(wanted), kind) => kind.widens_to(&wanted).then_some(0)?,
-                (None, Kind::Record(_) | Kind::Array(_)) if *parameter == Parameter::Record => 0,
+                (None, SqlType::Record(_) | SqlType::Array(_))
+                    if *parameter == Parameter::Record =>
+                {
+                    0
+                }
                 (None, _) if *parameter == Parameter::Record => return None,
                 (None, _) => 0,
             };
@@ -160,14 +171,18 @@ impl Signature {
 impl Match {
     /// Finds the signature that fits best: the one that takes most arguments as they are, then the
     /// one that gives an untyped argument the type of another, and then the one that makes it text.
-    pub(super) fn best(name: &str, arguments: &[Kind], version: SemanticsVersion) -> Option<Self> {
+    pub(super) fn best(
+        name: &str,
+        arguments: &[SqlType],
+        version: SemanticsVersion,
+    ) -> Option<Self> {
         let known = signatures(name).iter().filter(|signature| signature.since <= version);
         let fitting = known.rev().filter_map(|signature| signature.fit(arguments));
         fitting.max_by_key(|(_, rank)| *rank).map(|(found, _)| found)
     }
 
-    /// Returns the kind that an argument must have, unless its parameter takes any.
-    pub(super) fn wanted(&self, index: usize) -> Option<Kind> {
+    /// Returns the type that an argument must have, unless its parameter takes any.
+    pub(super) fn wanted(&self, index: usize) -> Option<SqlType> {
         match self.signature.parameter(index) {
             Parameter::Of(kind) => Some(kind.clone()),
             Parameter::Shared { is_array: true } | Parameter::Vector => {
@@ -178,16 +193,16 @@ impl Match {
         }
     }
 
-    /// Returns the name, if any, and the kind of each column of the result.
-    pub(super) fn columns(&self) -> impl Iterator<Item = (Option<&'static str>, Kind)> {
+    /// Returns the name, if any, and the type of each column of the result.
+    pub(super) fn columns(&self) -> impl Iterator<Item = (Option<&'static str>, SqlType)> {
         self.signature.columns.iter().map(|(name, kind)| {
             let kind = match *kind {
                 "T" => self.shared.clone(),
                 "T[]" => self.shared.clone().array(),
-                "bare" => Kind::Numeric,
-                "numeric" if self.has_bare_numeric => Kind::Numeric,
-                "numeric" | "decimal" => Kind::Decimal,
-                other => Kind::named(other),
+                "bare" => SqlType::Numeric,
+                "numeric" if self.has_bare_numeric => SqlType::Numeric,
+                "numeric" | "decimal" => SqlType::Decimal,
+                other => named_type(other),
             };
             (*name, kind)
         })
@@ -206,8 +221,8 @@ mod tests {
             SIGNATURES.iter().flat_map(|(name, all)| all.iter().map(move |it| (name, it)))
         {
             signature.template.map(snippet::parse_expression);
-            let found = Match { signature, shared: Kind::Int, has_bare_numeric: false };
-            assert!(found.columns().all(|(_, kind)| kind != Kind::Other), "{name}");
+            let found = Match { signature, shared: SqlType::Int, has_bare_numeric: false };
+            assert!(found.columns().all(|(_, kind)| kind != SqlType::Other), "{name}");
         }
     }
 }

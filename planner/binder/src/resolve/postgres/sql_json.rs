@@ -8,22 +8,22 @@ use sqlparser::ast::{Expr, Function, Value};
 
 use super::calls::values;
 use crate::resolve::Resolver;
-use crate::resolve::kind::Kind;
 use crate::resolve::scope::Scope;
+use rainstorm_core::sql_type::SqlType;
 
 impl Resolver<'_> {
-    /// Translates the arguments of such a call, and returns its kind. Returns `None` for other calls.
+    /// Translates the arguments of such a call, and returns its type. Returns `None` for other calls.
     pub(super) fn sql_json_call(
         &mut self,
         call: &mut Function,
         name: &str,
         scope: &Scope<'_>,
-    ) -> Option<Kind> {
+    ) -> Option<SqlType> {
         let function = JsonFunction::named(name)?;
         let default_kind = match function {
             _ if self.context.session.function(name).is_some() => return None,
-            JsonFunction::Value | JsonFunction::Query => Kind::Text,
-            JsonFunction::Exists => Kind::Boolean,
+            JsonFunction::Value | JsonFunction::Query => SqlType::Text,
+            JsonFunction::Exists => SqlType::Boolean,
             _ => return None,
         };
         let [document, argument] = <[_; 2]>::try_from(values(call).collect::<Vec<_>>()).ok()?;
@@ -41,7 +41,7 @@ impl Resolver<'_> {
         let returned =
             clauses.returning.as_ref().and_then(|(declared, _)| type_from_text(declared));
         *argument = clauses.attach(path);
-        Some(returned.as_ref().map_or(default_kind, Kind::of_arrow))
+        Some(returned.as_ref().map_or(default_kind, SqlType::of_arrow))
     }
 
     /// Makes a path follow the rules of the standard. A literal stays one, so that it is checked.

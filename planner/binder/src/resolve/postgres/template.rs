@@ -3,7 +3,9 @@
 use std::fmt::Display;
 use std::ops::ControlFlow;
 
-use rainstorm_parser::parse::snippet;
+use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_core::sql_type::{MICROTIME, SqlType};
+use rainstorm_parser::parse::{custom_type, snippet};
 use rainstorm_parser::visit::visit_mut;
 use sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArgumentClause, FunctionArguments, OrderByExpr,
@@ -42,6 +44,10 @@ impl Template<'_> {
         }
     }
 
+    fn has_microtime(&self) -> bool {
+        self.context.is_postgres() && self.context.semantics().version >= SemanticsVersion::V5
+    }
+
     fn add_clauses(&self, function: &mut Function) {
         let (name, functions) = (function.name.to_string(), self.context.functions);
         let takes_clauses =
@@ -68,6 +74,11 @@ impl VisitorMut for Template<'_> {
                 array.elem = self.rest.to_vec();
             }
             Expr::Function(function) => self.add_clauses(function),
+            Expr::Cast { data_type, .. }
+                if self.has_microtime() && data_type.to_string() == "TIME" =>
+            {
+                *data_type = custom_type(SqlType::Time(None).exact_sql(&MICROTIME));
+            }
             _ if placeholder(expr) == Some("zone") => {
                 *expr = text(&self.context.semantics().zone.to_string());
             }

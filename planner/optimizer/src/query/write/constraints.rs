@@ -12,6 +12,7 @@ use rainstorm_binder::resolve::{parse_constraint, resolve_expression, written_co
 use rainstorm_binder::walk::parts_of;
 use rainstorm_catalog::TableDefinition;
 use rainstorm_catalog::syntax::pin::Pin;
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
 use rainstorm_parser::syntax::{Identity, Insert, is_default};
 use sqlparser::ast::SetExpr;
@@ -98,16 +99,17 @@ pub(super) fn label_checks(
     context: QueryContext<'_>,
     table: &TableDefinition,
 ) -> Result<Vec<(String, String)>, SqlError> {
-    let columns = table
-        .physical_columns()
-        .filter_map(|column| Some((&column.name, table.enum_type_of(&column.name)?)));
-    let checks = columns.map(|(column, name)| {
+    let columns = table.physical_columns().filter_map(|column| match table.type_of(column) {
+        SqlType::Enum(of) => Some((&column.name, of)),
+        _ => None,
+    });
+    let checks = columns.map(|(column, of)| {
         let position = rainstorm_binder::resolve::enum_position_sql(
             context.session,
-            name,
+            &of,
             &rainstorm_parser::types::identifier_sql(column),
         )?;
-        Ok((name.to_owned(), format!("{position} > 0")))
+        Ok((of.name.clone(), format!("{position} > 0")))
     });
     checks.collect()
 }

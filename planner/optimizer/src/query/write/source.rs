@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use arrow::datatypes::DataType;
 use datafusion::common::DFSchema;
 use datafusion::error::DataFusionError;
 use datafusion::logical_expr::LogicalPlan;
@@ -12,13 +11,12 @@ use rainstorm_binder::execution::Engine;
 use rainstorm_binder::metadata_columns::MetadataColumns as _;
 use rainstorm_binder::resolve::{resolve_insert, written_columns};
 use rainstorm_binder::stream::Results;
-use rainstorm_catalog::{Column, TableDefinition};
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::graph::ChangelogMode;
 use rainstorm_parser::error::{SqlErrors, fail, unsupported};
 use rainstorm_parser::parse::snippet;
 use rainstorm_parser::prepared::insert::{Fill, ValuesPlan};
 use rainstorm_parser::syntax::{Insert, is_plain_values};
-use rainstorm_parser::types::{coarser_unit, declared_length};
 use sqlparser::ast::Expr;
 
 use super::change::in_batch_mode;
@@ -159,16 +157,11 @@ pub(super) fn values_plan(
 ) -> Option<Arc<ValuesPlan>> {
     let is_plain =
         insert.partition.is_empty() && !insert.overwrite && !context.session.client.is_used();
-    // Flink's dialect gives literals other types, and PostgreSQL's rounds timestamps.
-    let is_rounded = |column: &Column| {
-        matches!(column.data_type, DataType::Timestamp(..)) && !column.declared.ends_with("(6)")
-    };
-    let converts = context.semantics().is_flink()
-        || table
-            .columns
-            .iter()
-            .any(|it| it.is_logical() || context.is_postgres() && is_rounded(it));
-    if !is_plain || !is_plain_values(&insert.source) || converts {
+    // Flink's dialect gives literals other types.
+    if !is_plain || !is_plain_values(&insert.source) || context.semantics().is_flink() {
+        return None;
+    }
+    if table.columns.iter().any(|column| table.is_trimmed(column)) {
         return None;
     }
     // Only the names of the columns matter.
@@ -187,16 +180,19 @@ pub(super) fn values_plan(
     }
     let columns = table.physical_columns().map(|column| {
         Some(if let Some(index) = names.iter().position(|name| *name == column.name) {
-            let unit_nanos = coarser_unit(&column.declared).unwrap_or(1);
-            let length = declared_length(&column.declared).filter(|_| context.is_postgres());
-            Fill::Given { index, data_type: column.data_type.clone(), unit_nanos, length }
+            Fill::Given {
+                index,
+                data_type: column.data_type.clone(),
+                sql_type: column.sql_type.clone(),
+            }
         } else {
             let value = omitted(context, table, column, insert.table.span).ok()?;
             Fill::Computed(physical(&value, &DFSchema::empty()).ok()?)
         })
     });
-    let (columns, zone) = (columns.collect::<Option<_>>()?, context.semantics().zone);
-    Some(Arc::new(ValuesPlan { width: names.len(), columns, zone }))
+    let columns = columns.collect::<Option<_>>()?;
+    let semantics = context.session.settings.semantics();
+    Some(Arc::new(ValuesPlan { width: names.len(), columns, semantics }))
 }
 
 /// Checks that a resolved expression can be assigned to a column.

@@ -56,7 +56,8 @@ pub(super) fn add_transient(
     table: &TableDefinition,
     carried: &[FieldRef],
 ) {
-    let own = table.columns.iter().filter(|column| column.metadata_key().is_none()).cloned();
+    let own = table.columns.iter().filter(|column| column.metadata_key().is_none());
+    let own = own.map(|column| Column { sql_type: table.type_of(column), ..column.clone() });
     let carried = carried.iter().map(|field| undeclared(field.name(), field.data_type().clone()));
     add_rows(session, (rows.name(), rows.url()), own.chain(carried).collect(), table.dialect());
 }

@@ -12,14 +12,14 @@
 use std::ops::ControlFlow;
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, FieldRef};
+use arrow::datatypes::FieldRef;
 use rainstorm_binder::bind::RowOrder;
 use rainstorm_binder::context::{QueryContext, Session};
-use rainstorm_binder::resolve::{ColumnType, query_types, resolve_result};
+use rainstorm_binder::resolve::{query_types, resolve_result};
 use rainstorm_catalog::{Column, undeclared};
-use rainstorm_catalog::{Relation, TableDefinition};
 use rainstorm_core::graph::BatchQuery;
-use rainstorm_core::postgres::label::{Label, LabelledType};
+use rainstorm_core::postgres::label::Label;
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use rainstorm_parser::parse::snippet;
 use rainstorm_parser::syntax::{Write, WritingWith};
@@ -142,7 +142,7 @@ impl PartPlanner<'_> {
     }
 
     /// Returns the types of the columns of RETURNING.
-    fn returned_types(&self, write: &Write) -> Vec<ColumnType> {
+    fn returned_types(&self, write: &Write) -> Vec<SqlType> {
         let write = self.statement.write_after(&self.scope, write);
         let [table, alias] =
             [&write.table, write.qualifier()].map(|name| identifier_sql(&name.value));
@@ -155,19 +155,18 @@ impl PartPlanner<'_> {
     }
 
     /// Makes the last WITH query in scope read the rows of the last part, which `query` computes.
-    fn read_last_part(&mut self, query: &BatchQuery, types: Vec<ColumnType>) {
+    fn read_last_part(&mut self, query: &BatchQuery, types: Vec<SqlType>) {
         let number = self.parts.len() - 1;
         let name = format!("rows of part {number}");
-        let columns = query.plan.schema().fields().iter().map(column_of).collect();
+        let mut columns: Vec<_> = query.plan.schema().fields().iter().map(column_of).collect();
+        // A label does not tell an enum.
+        for (column, sql_type) in
+            columns.iter_mut().zip(types).filter(|(_, sql_type)| sql_type.is_enum())
+        {
+            column.sql_type = sql_type;
+        }
         let dialect = self.session.settings.semantics().dialect;
         add_rows(&mut self.session, (&name, &WithPart::url(number)), columns, dialect);
-        if let Some(rows) = self.session.temporary.exact_table(&name).cloned() {
-            let mut table = TableDefinition::clone(&rows);
-            for (column, of) in rows.columns.iter().zip(types) {
-                table.declare(&column.name, |declared| declared.enum_type = of.enum_type);
-            }
-            self.session.temporary.put_relation(Relation::Table(Arc::new(table)));
-        }
         if let Some(cte) = self.scope.last_mut() {
             cte.query = all_rows(&name);
         }
@@ -178,15 +177,12 @@ fn all_rows(name: &str) -> Box<Query> {
     snippet::query(&format!("SELECT * FROM {}", identifier_sql(name)))
 }
 
-/// Returns the column for a field of a result. Its label becomes its declared type.
+/// Returns the column for a labelled field of a result.
 fn column_of(field: &FieldRef) -> Column {
-    let mut column = undeclared(field.name(), field.data_type().clone());
-    if let Some(labelled) = Label::of(field).element.filter(|of| *of != LabelledType::Numeric) {
-        let name = labelled.name();
-        let is_array = matches!(field.data_type(), DataType::List(_));
-        column.declared = if is_array { format!("ARRAY<{name}>") } else { name.to_owned() };
+    Column {
+        sql_type: Label::type_of(field),
+        ..undeclared(field.name(), field.data_type().clone())
     }
-    column
 }
 
 fn check_new(name: &Ident, earlier: &[Cte]) -> Result<(), SqlError> {

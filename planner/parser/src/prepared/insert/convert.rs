@@ -6,13 +6,15 @@
 use std::sync::Arc;
 
 use arrow::array::{
-    Array as _, ArrayRef, BooleanArray, Date32Array, Decimal128Array, Float32Array, Float64Array,
-    Int64Array, StringViewArray, new_null_array,
+    ArrayRef, BooleanArray, Date32Array, Decimal128Array, Float32Array, Float64Array, Int64Array,
+    StringViewArray, TimestampMicrosecondArray, new_null_array,
 };
 use arrow::compute::kernels::cast_utils::{Parser as _, string_to_timestamp_nanos};
-use arrow::compute::{CastOptions, cast_with_options};
-use arrow::datatypes::{DataType, Date32Type, TimeUnit};
+use arrow::datatypes::{DataType, Date32Type};
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_core::time::Zone;
+use rainstorm_functions::values::{TextColumn, assign};
 
 use super::parse::Literal;
 use crate::prepared::ValueType::{
@@ -30,13 +32,19 @@ type Values<'a> = &'a [&'a Literal<'a>];
 
 pub(super) fn column(
     values: Values<'_>,
+    sql_type: &SqlType,
     to: &DataType,
-    unit_nanos: u64,
-    zone: Zone,
+    semantics: Semantics,
 ) -> Option<ArrayRef> {
     let array: ArrayRef = match to {
         _ if values.iter().all(|it| it.kind == Unknown && it.text.is_none()) => {
             new_null_array(to, values.len())
+        }
+        DataType::Utf8View if sql_type.is_logical() => {
+            let texts: Vec<_> = each(values, &[Unknown, String], |_, text| Some(text))?;
+            let mut column = TextColumn::new(sql_type, to, semantics)?;
+            texts.into_iter().try_for_each(|text| column.push(text))?;
+            column.finish()
         }
         DataType::Utf8View => {
             Arc::new(each::<StringViewArray, _>(values, &[Unknown, String], |_, text| Some(text))?)
@@ -59,22 +67,19 @@ pub(super) fn column(
                 |_, text: &str| has_form(text, "0000-00-00").then(|| Date32Type::parse(text))?;
             Arc::new(each::<Date32Array, _>(values, &[Unknown, Date], date)?)
         }
-        DataType::Timestamp(unit, instant) => {
+        DataType::Timestamp(_, instant) => {
             let kinds: &[ValueType] = match instant {
                 None => &[Unknown, Timestamp],
-                Some(_) if zone == Zone::UTC => &[Unknown, Timestamp, Instant],
+                Some(_) if semantics.zone == Zone::UTC => &[Unknown, Timestamp, Instant],
                 Some(_) => &[Instant],
             };
-            let time = |kind, text: &str| {
-                let nanos = timestamp_nanos(text, kind == Instant)?;
-                Some((nanos - nanos % unit_nanos as i64) / nanos_in(*unit))
-            };
-            let times = each::<Int64Array, _>(values, kinds, time)?.into_data().into_builder();
-            arrow::array::make_array(times.data_type(to.clone()).build().ok()?)
+            let micros = |kind, text: &str| Some(timestamp_nanos(text, kind == Instant)? / 1000);
+            let times: TimestampMicrosecondArray = each(values, kinds, micros)?;
+            Arc::new(times.with_timezone_opt(instant.clone()))
         }
         _ => return None,
     };
-    cast_with_options(&array, to, &CastOptions { safe: false, ..CastOptions::default() }).ok()
+    assign(&array, sql_type, to, semantics).ok()
 }
 
 /// Converts values that all have one of these types, or are NULL without a type.
@@ -158,13 +163,4 @@ fn timestamp_nanos(text: &str, is_instant: bool) -> Option<i64> {
         && &time[SECONDS_END - 2..SECONDS_END] < "60"
         && (if is_instant { has_offset } else { offset.is_empty() });
     is_common.then(|| string_to_timestamp_nanos(text).ok().filter(|nanos| *nanos >= 0))?
-}
-
-fn nanos_in(unit: TimeUnit) -> i64 {
-    match unit {
-        TimeUnit::Second => 1_000_000_000,
-        TimeUnit::Millisecond => 1_000_000,
-        TimeUnit::Microsecond => 1_000,
-        TimeUnit::Nanosecond => 1,
-    }
 }

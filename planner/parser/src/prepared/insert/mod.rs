@@ -17,7 +17,9 @@ use arrow::array::ArrayRef;
 use arrow::datatypes::{DataType, Schema};
 use datafusion::physical_expr::PhysicalExpr;
 use rainstorm_core::batch::record_batch;
-use rainstorm_core::time::{TimestampMs, Zone};
+use rainstorm_core::semantics::Semantics;
+use rainstorm_core::sql_type::SqlType;
+use rainstorm_core::time::TimestampMs;
 use rainstorm_functions::with_current_time;
 
 use self::parse::Literal;
@@ -55,16 +57,15 @@ pub struct ValuesPlan {
     #[doc(hidden)]
     pub columns: Vec<Fill>,
     #[doc(hidden)]
-    pub zone: Zone,
+    pub semantics: Semantics,
 }
 
 /// The origin of the values of a column.
 #[derive(Debug)]
 #[doc(hidden)]
 pub enum Fill {
-    /// The value with this index in each row. A timestamp is truncated to a multiple of `unit_nanos`.
-    /// A string must not exceed `length`.
-    Given { index: usize, data_type: DataType, unit_nanos: u64, length: Option<u64> },
+    /// The value with this index in each row, and the type of its column.
+    Given { index: usize, data_type: DataType, sql_type: SqlType },
     /// Its DEFAULT, or NULL.
     Computed(Arc<dyn PhysicalExpr>),
 }
@@ -77,13 +78,9 @@ impl ValuesPlan {
         }
         let count = insert.values.len() / self.width;
         let column = |fill: &Fill| match fill {
-            Fill::Given { index, data_type, unit_nanos, length } => {
+            Fill::Given { index, data_type, sql_type } => {
                 let values: Vec<_> = insert.values[*index..].iter().step_by(self.width).collect();
-                let longest =
-                    values.iter().filter_map(|it| it.text.as_ref()).map(|it| it.len()).max();
-                let fits =
-                    longest.zip(*length).is_none_or(|(bytes, length)| bytes as u64 <= length);
-                fits.then(|| convert::column(&values, data_type, *unit_nanos, self.zone))?
+                convert::column(&values, sql_type, data_type, self.semantics)
             }
             Fill::Computed(value) => {
                 let rows = record_batch(Arc::new(Schema::empty()), Vec::new(), count).ok()?;

@@ -82,6 +82,9 @@ pub const SEARCH_PATH: &str = "search_path";
 #[doc(hidden)]
 pub const ROLE_SETTING: &str = "role";
 pub(super) const STATEMENT_TIMEOUT: &str = "statement-timeout";
+/// The setting that says how intervals are printed.
+#[doc(hidden)]
+pub const INTERVAL_STYLE: &str = "interval-style";
 pub(super) const EMPTY_AGGREGATES: &str = "table.exec.emit-empty-aggregates";
 pub(super) const TIME_PREDICATES: &str = "table.exec.time-predicates";
 pub(super) const DELTA_JOINS: &str = "table.optimizer.delta-join.strategy";
@@ -288,6 +291,12 @@ pub(super) const KEYS: &[Key] = &[
         default: "",
         kind: Kind::Memory,
         description: "memory that a job may use on one worker; unset: the worker's memory limit",
+    },
+    Key {
+        name: INTERVAL_STYLE,
+        default: "postgres",
+        kind: Kind::OneOf(&["postgres", "iso_8601"]),
+        description: "the text of intervals at the PostgreSQL port, and in casts of the dialect `postgres`",
     },
     Key {
         name: STATEMENT_TIMEOUT,

@@ -6,7 +6,7 @@ use arrow::datatypes::{FieldRef, Fields, Schema};
 use bytes::Bytes;
 use futures::future::BoxFuture;
 use rainstorm_builtin::http::BodyFormat;
-use rainstorm_catalog::{Column, ColumnKind, TableDefinition};
+use rainstorm_catalog::{Column, TableDefinition};
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::semantics::Dialect;
 use rainstorm_core::{Error, Result};
@@ -62,7 +62,7 @@ pub(super) async fn load(
     let task = PostedLoad {
         load: scripts.posted_load(poster).await?,
         posted: Definition { schema, ..Definition::clone(&*poster.table.managed()?) },
-        declared: columns.into_iter().map(|column| column.declared).collect(),
+        declared: columns.iter().map(Column::exact_type_sql).collect(),
         dialect: poster.dialect.name().to_owned(),
         is_csv: format == Some(BodyFormat::Csv),
         body: body.clone(),
@@ -74,12 +74,8 @@ impl PostedLoad {
     /// Returns a table that has just the posted columns.
     fn posted_table(&self) -> TableDefinition {
         let column = |(field, declared): (&FieldRef, &String)| Column {
-            name: field.name().clone(),
-            data_type: field.data_type().clone(),
-            declared: declared.clone(),
             nullable: field.is_nullable(),
-            kind: ColumnKind::Physical,
-            comment: None,
+            ..Column::declared_as(field.name(), declared, field.data_type().clone())
         };
         let columns = self.posted.schema.fields().iter().zip(&self.declared).map(column).collect();
         TableDefinition { columns, ..TableDefinition::default() }

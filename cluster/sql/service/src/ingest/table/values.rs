@@ -1,23 +1,23 @@
 //! Parses the posted values that files write differently from PostgreSQL or from the HTTP API.
 //!
-//! Their columns are read as text. As in COPY FROM STDIN, each text is then rewritten for the JSON
-//! decoder.
+//! Their columns are read as text. Times in the dialect `postgres`, UUIDs and JSON are then parsed as by COPY.
+//! Any other text is rewritten for the JSON decoder.
 
 use std::sync::Arc;
 
 use arrow::array::{ArrayRef, StringArray};
 use arrow::compute::concat_batches;
-use arrow::compute::kernels::cast_utils::string_to_datetime;
 use arrow::datatypes::{DataType, Schema};
 use base64::prelude::{BASE64_STANDARD, Engine as _};
-use chrono::{DateTime, SubsecRound as _, Utc};
 use rainstorm_builtin::http::BodyError;
 use rainstorm_catalog::Column;
 use rainstorm_core::Error;
+use rainstorm_core::json::scan::{Kind, elements, validated};
 use rainstorm_core::postgres::array;
-use rainstorm_core::postgres::uuid::canonical_uuid;
-use rainstorm_core::semantics::Dialect;
+use rainstorm_core::semantics::{Dialect, Semantics};
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_formats::{Extent, JsonDecoder, JsonFile, RowDecoder as _, ValueRules};
+use rainstorm_functions::values::{TextColumn, assign};
 use rainstorm_planner::prepared::parse_boolean;
 use serde::de::IgnoredAny;
 use serde_json::Value;
@@ -34,7 +34,7 @@ impl ValueParser<'_> {
         match &self.column.data_type {
             DataType::Boolean | DataType::Binary => true,
             DataType::List(element) if !element.data_type().is_nested() => true,
-            other => self.is_json() || self.is_postgres_date(other) || is_csv && other.is_nested(),
+            other => self.is_parsed() || is_csv && other.is_nested(),
         }
     }
 
@@ -46,9 +46,27 @@ impl ValueParser<'_> {
             let reason = format!("column '{name}': expected {expected}, found '{text:.100}'");
             BodyError::Malformed { line: lines[row], reason }
         };
+        let semantics = Semantics { dialect: self.dialect, ..Semantics::default() };
+        let sql_type = &self.column.sql_type;
+        if self.is_parsed()
+            && let Some(mut values) = TextColumn::new(sql_type, data_type, semantics)
+        {
+            for (row, text) in texts.iter().enumerate() {
+                let elements =
+                    text.filter(|_| data_type.is_nested()).and_then(|text| self.elements(text));
+                let pushed = match elements {
+                    Some(elements) => values.push_elements(&elements),
+                    None => values.push(text),
+                };
+                pushed.ok_or_else(|| invalid(row))?;
+            }
+            let assigned = assign(&values.finish(), sql_type, data_type, semantics);
+            return Ok(assigned
+                .map_err(|error| Error::compute("convert the values of a request", error))?);
+        }
         let mut objects = String::new();
         for (row, text) in texts.iter().enumerate() {
-            let value = self.to_json(data_type, text).ok_or_else(|| invalid(row))?;
+            let value = Self::to_json(data_type, text).ok_or_else(|| invalid(row))?;
             objects.extend(["{\"v\":", &value, "}\n"]);
         }
         let schema = Arc::new(Schema::new(vec![self.column.field().with_name("v")]));
@@ -73,12 +91,28 @@ impl ValueParser<'_> {
     }
 
     fn is_json(&self) -> bool {
-        matches!(self.column.declared.as_str(), "JSON" | "JSONB" | "ARRAY<JSON>" | "ARRAY<JSONB>")
+        self.column.sql_type.leaf().is_json()
     }
 
-    fn is_postgres_date(&self, data_type: &DataType) -> bool {
-        self.dialect == Dialect::Postgres
-            && matches!(data_type, DataType::Date32 | DataType::Time32(_) | DataType::Timestamp(..))
+    /// Returns whether its values have PostgreSQL's spellings.
+    fn is_parsed(&self) -> bool {
+        let leaf = self.column.sql_type.leaf();
+        let is_time = matches!(leaf, SqlType::Date | SqlType::Time(_)) || leaf.is_timestamp();
+        self.is_json()
+            || self.column.sql_type == SqlType::Uuid.array()
+            || self.dialect == Dialect::Postgres && (is_time || leaf.is_float())
+    }
+
+    /// Returns the texts of the elements of a JSON array. An element of a `json[]` may be any JSON value.
+    fn elements(&self, text: &str) -> Option<Vec<Option<String>>> {
+        let array = validated(text).filter(|value| Kind::of(value) == Kind::Array)?;
+        let takes_any = self.is_json() || self.column.sql_type.leaf().is_float();
+        let text = |element: &str| {
+            serde_json::from_str(element)
+                .ok()
+                .or_else(|| takes_any.then(|| Some(element.to_owned())))
+        };
+        elements(array).map(text).collect()
     }
 
     fn expected(&self) -> String {
@@ -90,11 +124,11 @@ impl ValueParser<'_> {
             _ if self.is_json() => " text, in which a string has its own double quotes",
             _ => "",
         };
-        format!("{}{form}", self.column.declared)
+        format!("{}{form}", self.column.type_sql())
     }
 
     /// Returns one line of JSON for a value or an array element, or `None` if it is invalid.
-    fn to_json(&self, data_type: &DataType, text: Option<&str>) -> Option<String> {
+    fn to_json(data_type: &DataType, text: Option<&str>) -> Option<String> {
         let Some(text) = text else { return Some("null".to_owned()) };
         let is_valid_json = || serde_json::from_str::<IgnoredAny>(text).is_ok();
         let value: Value = match data_type {
@@ -103,10 +137,9 @@ impl ValueParser<'_> {
                     serde_json::from_str(text).ok().or_else(|| array::parse(text)) =>
             {
                 let values =
-                    texts.iter().map(|text| self.to_json(element.data_type(), text.as_deref()));
+                    texts.iter().map(|text| Self::to_json(element.data_type(), text.as_deref()));
                 return Some(format!("[{}]", values.collect::<Option<Vec<_>>>()?.join(",")));
             }
-            DataType::List(element) if self.is_postgres_date(element.data_type()) => return None,
             // The text itself is kept, because parsing would round decimals.
             _ if data_type.is_nested() => {
                 return is_valid_json().then(|| text.replace(['\n', '\r'], " "));
@@ -115,37 +148,8 @@ impl ValueParser<'_> {
             DataType::Binary if let Some(digits) = text.strip_prefix("\\x") => {
                 BASE64_STANDARD.encode(hex::decode(digits).ok()?).into()
             }
-            _ if self.is_postgres_date(data_type) => self.date_text(data_type, text)?.into(),
-            _ if self.is_json() && !is_valid_json() => return None,
-            _ if self.column.declared == "ARRAY<UUID>" => canonical_uuid(text)?.into(),
             _ => text.into(),
         };
         Some(value.to_string())
     }
-
-    /// Applies PostgreSQL's rules: a type without a time zone ignores the offset, and a timestamp is
-    /// rounded to its precision.
-    fn date_text(&self, data_type: &DataType, text: &str) -> Option<String> {
-        if let DataType::Time32(_) = data_type {
-            let (local, _) = local_and_instant(&format!("1970-01-01 {}", text.trim()))?;
-            return Some(local.time().to_string());
-        }
-        let (local, instant) = local_and_instant(text.trim())?;
-        let DataType::Timestamp(_, zone) = data_type else {
-            return Some(local.date_naive().to_string());
-        };
-        let digits = self.column.declared.split(['(', ')']).nth(1);
-        let digits = digits.and_then(|digits| digits.parse().ok()).unwrap_or(6);
-        Some(if zone.is_some() { instant } else { local }.round_subsecs(digits).to_rfc3339())
-    }
-}
-
-/// Parses an ISO date or timestamp, first without its offset and then with it.
-fn local_and_instant(text: &str) -> Option<(DateTime<Utc>, DateTime<Utc>)> {
-    let time = text.get("2026-03-02T".len()..).unwrap_or_default();
-    let offset = time.trim_start_matches(|next: char| next.is_ascii_digit() || ":.".contains(next));
-    let local = text.strip_suffix(offset)?;
-    let seconds = if local.matches(':').count() == 1 { ":00" } else { "" };
-    let parse = |offset: &str| string_to_datetime(&Utc, &format!("{local}{seconds}{offset}")).ok();
-    parse("").zip(parse(offset))
 }

@@ -47,7 +47,9 @@ impl Losses {
             self.skipped_rows += rows.len() as u64;
         }
         let misfits = batch.misfits.iter();
-        let misfits = misfits.map(|value| (value, if skips { Fate::Skipped } else { Fate::Null }));
+        let lost = if skips { Fate::Skipped } else { Fate::Null };
+        let misfits =
+            misfits.map(|value| (value, if value.is_rounded { Fate::Inexact } else { lost }));
         let altered = batch.altered.iter().filter(|value| !(skips && rows.contains(&value.row)));
         let altered = altered.map(|value| {
             let is_null = batch.rows.column(value.column).is_null(value.row);

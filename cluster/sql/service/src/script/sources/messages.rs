@@ -50,7 +50,8 @@ impl Pipelines {
             Connection::Waiting(cause) => fail(ErrorState::Waiting, cause),
             Connection::Failed(cause) => fail(ErrorState::Failed, cause),
         }
-        let faults: BTreeSet<_> = faults_of_tables(id, status, catalog).collect();
+        let faults: BTreeSet<_> =
+            faults_of_tables(id, status, catalog).chain(rounded_columns(id, catalog)).collect();
         for message in faults.difference(warned).cloned() {
             let warning = Warning { message, count: None, at_ms };
             self.statuses.change(object, |status| status.warn(warning));
@@ -78,6 +79,19 @@ impl Pipelines {
         }
         status
     }
+}
+
+/// Describes each column of a source that has a rounded value.
+fn rounded_columns<'a>(id: &'a str, catalog: &'a Catalog) -> impl Iterator<Item = String> {
+    catalog.tables_of_source(id).flat_map(|table| {
+        table.attributes.obstacles.rounded.iter().map(|(column, value)| {
+            format!(
+                "column '{column}' of '{}' has values such as '{value}', which are rounded to 18 places; \
+                 to prevent that, set 'column-types' or 'on-error' with ALTER SOURCE … ALTER TABLE … SET",
+                table.name
+            )
+        })
+    })
 }
 
 /// Describes each table of a source that has stopped, waits for a cause of its own, or has misfits.

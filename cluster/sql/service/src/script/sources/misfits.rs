@@ -1,7 +1,8 @@
 //! The values of a mirrored table that do not fit their columns.
 //!
 //! They arrive as NULL. By default a generation remembers which rows have them, so that the readers of
-//! a column are held back only until the last such value has been corrected.
+//! a column are held back only until the last such value has been corrected. A value that has
+//! only too many places arrives rounded, and holds nothing back.
 
 use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash as _, Hasher as _};
@@ -24,7 +25,7 @@ const ROWS_MAX: usize = 1000;
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Misfits(BTreeMap<String, OfColumn>);
 
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct OfColumn {
     /// Describes the first value.
@@ -33,6 +34,9 @@ struct OfColumn {
     rows: Vec<u64>,
     /// Whether there may be other rows. Only a new copy then shows that none is left.
     has_others: bool,
+    /// The first value that was rounded.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    rounded: Option<String>,
 }
 
 /// Completes "the column …".
@@ -97,6 +101,10 @@ fn hashes_of_keys(changes: &RowChanges, relation: &Definition) -> Result<Vec<u64
 }
 
 impl OfColumn {
+    fn has_nulls(&self) -> bool {
+        self.has_others || !self.rows.is_empty()
+    }
+
     fn add(&mut self, row: u64) {
         if self.rows.len() == ROWS_MAX || self.has_others {
             self.has_others = true;
@@ -118,9 +126,25 @@ impl Misfits {
         self.0.is_empty()
     }
 
-    /// Returns a description for each column.
+    /// Returns whether NULL stands for any value.
+    pub(super) fn has_nulls(&self) -> bool {
+        self.0.values().any(OfColumn::has_nulls)
+    }
+
+    /// Returns whether a misfit changes nothing, because its column is known to be rounded.
+    pub(super) fn knows(&self, misfit: &Misfit, relation: &Definition) -> bool {
+        let column = self.0.get(relation.schema.field(misfit.column).name());
+        misfit.is_rounded && column.is_some_and(|column| column.rounded.is_some())
+    }
+
+    /// Returns each column that has a rounded value, with the first.
+    pub(super) fn rounded(&self) -> impl Iterator<Item = (String, String)> {
+        self.0.iter().filter_map(|(name, column)| Some((name.clone(), column.rounded.clone()?)))
+    }
+
+    /// Returns a description for each column in which NULL stands for a value.
     pub(super) fn described(&self) -> impl Iterator<Item = (String, String)> {
-        self.0.iter().map(|(name, column)| {
+        self.0.iter().filter(|(_, column)| column.has_nulls()).map(|(name, column)| {
             let remedy = if column.has_others {
                 "; after a correction, run ALTER SOURCE … REFRESH TABLE"
             } else {
@@ -137,12 +161,18 @@ impl Misfits {
         relation: &Definition,
         are_final: bool,
     ) -> Result<()> {
-        if self.is_empty() && changes.misfits.is_empty() {
+        let name = |column: usize| relation.schema.field(column).name();
+        for misfit in changes.misfits.iter().filter(|misfit| misfit.is_rounded) {
+            if !self.knows(misfit, relation) {
+                self.0.entry(name(misfit.column).clone()).or_default().rounded =
+                    Some(misfit.value.clone());
+            }
+        }
+        let mut misfits = changes.misfits.iter().filter(|misfit| !misfit.is_rounded).peekable();
+        if !self.has_nulls() && misfits.peek().is_none() {
             return Ok(());
         }
-        let name = |column: usize| relation.schema.field(column).name();
-        let (mut misfits, mut incomplete) =
-            (changes.misfits.iter().peekable(), changes.incomplete.iter().peekable());
+        let mut incomplete = changes.incomplete.iter().peekable();
         for (row, key) in hashes_of_keys(changes, relation)?.into_iter().enumerate() {
             let omitted = incomplete.next_if(|incomplete| incomplete.row == row);
             let is_omitted = |column: &String| {
@@ -153,17 +183,15 @@ impl Misfits {
             {
                 if !is_omitted(column) {
                     known.remove(key);
-                } else if omitted.is_some_and(|row| row.moved_to.is_some()) {
+                } else if known.has_nulls() && omitted.is_some_and(|row| row.moved_to.is_some()) {
                     known.has_others = true;
                 }
             }
             while let Some(misfit) = misfits.next_if(|misfit| misfit.row == row) {
-                let first = || OfColumn {
-                    description: describe(misfit, relation),
-                    rows: Vec::new(),
-                    has_others: false,
-                };
-                let known = self.0.entry(name(misfit.column).clone()).or_insert_with(first);
+                let known = self.0.entry(name(misfit.column).clone()).or_default();
+                if !known.has_nulls() {
+                    known.description = describe(misfit, relation);
+                }
                 if !changes.is_deletion[row] {
                     known.add(key);
                 } else if are_final {
@@ -171,17 +199,18 @@ impl Misfits {
                 }
             }
         }
-        self.0.retain(|_, column| column.has_others || !column.rows.is_empty());
+        self.0.retain(|_, column| column.has_nulls() || column.rounded.is_some());
         Ok(())
     }
 
     /// Adds the misfits of copied rows.
     pub(super) fn extend(&mut self, copied: Self) {
         for (name, column) in copied.0 {
-            let known = self
-                .0
-                .entry(name)
-                .or_insert_with(|| OfColumn { rows: Vec::new(), ..column.clone() });
+            let known = self.0.entry(name).or_default();
+            if !known.has_nulls() {
+                known.description = column.description;
+            }
+            known.rounded = known.rounded.take().or(column.rounded);
             known.has_others |= column.has_others;
             column.rows.into_iter().for_each(|row| known.add(row));
         }
@@ -189,6 +218,6 @@ impl Misfits {
 
     /// Notes that rows have changed without showing their misfits.
     pub(super) fn lose_track(&mut self) {
-        self.0.values_mut().for_each(|column| column.has_others = true);
+        self.0.values_mut().for_each(|column| column.has_others = column.has_nulls());
     }
 }

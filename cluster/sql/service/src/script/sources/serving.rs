@@ -14,8 +14,15 @@ use super::generation::Generation;
 use super::status::Key;
 use crate::script::pipelines::Pipelines;
 
-/// The descriptions of the misfits of each table that has any, by its number and their columns.
-type Misfits = BTreeMap<u64, BTreeMap<String, String>>;
+/// The descriptions of the misfits of each table that has any, by its number.
+type Misfits = BTreeMap<u64, OfTable>;
+
+/// The texts of [`Obstacles::misfits`] and of [`Obstacles::rounded`], by column.
+#[derive(Clone, Default, PartialEq)]
+struct OfTable {
+    nulls: BTreeMap<String, String>,
+    rounded: BTreeMap<String, String>,
+}
 
 /// A consistent generation whose definition the catalog lacks.
 struct Due {
@@ -59,9 +66,9 @@ fn with_obstacles(
 impl Serving {
     pub(super) fn new(pipelines: &Arc<Pipelines>, source: &str, catalog: &Catalog) -> Self {
         let of_table = |table: &Arc<TableDefinition>| {
-            let misfits =
-                Some(&table.attributes.obstacles.misfits).filter(|misfits| !misfits.is_empty())?;
-            Some((table.generation()?.table, misfits.clone()))
+            let Obstacles { misfits, rounded, .. } = table.attributes.obstacles.clone();
+            let own = OfTable { nulls: misfits, rounded };
+            Some((table.generation()?.table, own)).filter(|(_, own)| *own != OfTable::default())
         };
         let misfits = catalog.tables_of_source(source).filter_map(of_table).collect();
         Self {
@@ -82,7 +89,9 @@ impl Serving {
         let mut misfits = if are_committed { Misfits::new() } else { self.misfits.clone() };
         for ((table, _), generation) in generations {
             if !generation.is_copying() && !generation.misfits().is_empty() {
-                misfits.entry(*table).or_default().extend(generation.misfits().described());
+                let own = misfits.entry(*table).or_default();
+                own.nulls.extend(generation.misfits().described());
+                own.rounded.extend(generation.misfits().rounded());
             }
         }
         if misfits == self.misfits {
@@ -92,7 +101,8 @@ impl Serving {
             for table in catalog.tables_of_source(&self.source).cloned().collect::<Vec<_>>() {
                 let own = table.generation().and_then(|id| misfits.get(&id.table)).cloned();
                 with_obstacles(&mut catalog, &table, |obstacles| {
-                    obstacles.misfits = own.unwrap_or_default();
+                    OfTable { nulls: obstacles.misfits, rounded: obstacles.rounded } =
+                        own.unwrap_or_default();
                 });
             }
             ready(Ok(catalog))

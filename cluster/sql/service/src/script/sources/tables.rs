@@ -423,7 +423,10 @@ impl Tables {
                 .planner
                 .call(move |planner| columns_to_keep(planner, &catalog, &table))
                 .await?;
-            requests.push((key, remote, wanted[&key.0].mirror.selection.clone(), kept));
+            let Mirror { mut selection, on_error, .. } = wanted[&key.0].mirror.clone();
+            // Earlier releases recorded only the policy.
+            selection.is_exact |= !on_error.is_default();
+            requests.push((key, remote, selection, kept));
         }
         let upstream = Arc::clone(&self.upstream);
         self.subscribing.spawn(async move {

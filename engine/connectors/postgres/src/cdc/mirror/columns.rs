@@ -4,7 +4,12 @@ use std::collections::BTreeMap;
 
 use arrow::datatypes::{DataType, Field, IntervalUnit, Schema};
 use rainstorm_core::Result;
-use rainstorm_core::connector::upstream::{ColumnDetails, Comparison, Mismatch, Selection};
+use rainstorm_core::connector::upstream::{
+    ColumnDetails, Comparison, MirroredEnum, Mismatch, Selection, Shape,
+};
+use rainstorm_core::sql_type::{
+    Length, MICROTIME, PLAIN_NUMERIC, SqlType, map_arrow_leaf, stored_digits,
+};
 use rainstorm_core::wording::type_sql;
 use tokio_postgres::types::Type;
 
@@ -26,7 +31,9 @@ const BASE_TYPES: &str = "WITH RECURSIVE types (name, collid, oid, modifier, dep
     locale AS (SELECT CASE coalesce(j ->> 'datlocprovider', 'c') WHEN 'c' THEN j ->> 'datcollate'
             WHEN 'b' THEN 'C' ELSE coalesce(j ->> 'datlocale', j ->> 'daticulocale') END AS name
         FROM pg_database d, to_jsonb(d) j WHERE d.datname = current_database())
-    SELECT t.name, t.oid, t.modifier, t.depth, y.typname::text, y.typtype = 'e',
+    SELECT t.name, t.oid, t.modifier, t.depth, y.typname::text,
+        CASE y.typtype WHEN 'e' THEN ARRAY(SELECT enumlabel::text FROM pg_enum WHERE enumtypid = y.oid
+            ORDER BY enumsortorder) END,
         CASE c.collprovider WHEN 'd' THEN (SELECT name FROM locale) WHEN 'b' THEN 'C'
             WHEN 'c' THEN c.collcollate::text ELSE c.collname::text END,
         coalesce(c.collisdeterministic, true), scale(0::money::numeric)
@@ -41,7 +48,8 @@ struct BaseType {
     /// The number of array types around it.
     depth: i32,
     name: String,
-    is_enum: bool,
+    /// Present if it is an enum.
+    labels: Option<Vec<String>>,
     /// Set unless it is sorted by its bytes.
     collation: Option<String>,
     is_deterministic: bool,
@@ -109,15 +117,21 @@ impl Choices<'_> {
         let form = match (base.name.as_str(), element) {
             ("money", DataType::Decimal128(..)) => Some(Form::Money),
             ("bpchar", _) if is_native => Some(Form::Trimmed),
+            ("numeric", &PLAIN_NUMERIC)
+                if is_native && base.id.1 < 0 && !is_key && !self.selection.is_exact =>
+            {
+                Some(Form::Rounded)
+            }
             _ => None,
         };
-        let is_logical = is_native && ["uuid", "json", "jsonb"].contains(&base.name.as_str());
-        let declared = is_logical.then(|| match base.name.to_uppercase() {
-            name if data_type.is_nested() => format!("ARRAY<{name}>"),
-            name => name,
-        });
+        let sql_type = base.sql_type().filter(|_| is_native && *element == DataType::Utf8View);
+        let sql_type = sql_type.map(|leaf| if data_type.is_nested() { leaf.array() } else { leaf });
+        let sql_type = sql_type.unwrap_or_else(|| SqlType::of_arrow(&data_type));
+        let declared =
+            Some(sql_type.exact_sql(&data_type)).filter(|exact| *exact != type_sql(&data_type));
+        let labels = base.mirrored_enum().filter(|_| is_native && base.depth == 0);
         let comparison = match element {
-            _ if is_logical || chosen.is_some() => None,
+            _ if sql_type.is_logical() || labels.is_some() || chosen.is_some() => None,
             _ if is_whole_array => Some(as_text(&remote.type_name, "")),
             DataType::Utf8View => base.comparison_as_text(&remote, is_native, self.is_native),
             DataType::Time32(_) if !(0..=3).contains(&base.id.1) => {
@@ -126,9 +140,10 @@ impl Choices<'_> {
             }
             _ => None,
         };
-        let is_trimmed = matches!(form, Some(Form::Trimmed));
+        // A column with a length is padded again where it is shown.
+        let is_trimmed = form == Some(Form::Trimmed) && sql_type.leaf().length().is_none();
         let details =
-            ColumnDetails { declared, comparison, is_trimmed, ..ColumnDetails::default() };
+            ColumnDetails { declared, labels, comparison, is_trimmed, ..ColumnDetails::default() };
         Ok(MirroredColumn {
             field: Field::new(&remote.name, data_type, true),
             remote,
@@ -151,7 +166,16 @@ impl Choices<'_> {
             return DataType::Utf8View;
         }
         let is_native = self.is_native && !is_list && kept != Some(&DataType::Utf8View);
+        let keeps_millis = kept.is_some_and(|kept| stored_digits(kept) == Some(3));
         match infer(scalar, is_list, kept) {
+            times
+                if self.is_native
+                    && base.name == "time"
+                    && stored_digits(&times).is_some()
+                    && !keeps_millis =>
+            {
+                map_arrow_leaf(&times, &|_| MICROTIME)
+            }
             DataType::Utf8View if is_native && !(is_key && base.name == "interval") => {
                 base.native_type().unwrap_or(DataType::Utf8View)
             }
@@ -160,6 +184,26 @@ impl Choices<'_> {
             other => other,
         }
     }
+}
+
+/// Returns a shape with the present labels of its enums, if they have changed.
+pub(super) async fn with_new_labels(
+    catalog: &Catalog,
+    oid: u32,
+    shape: &Shape,
+) -> Result<Option<Shape>> {
+    if shape.details.values().all(|details| details.labels.is_none()) {
+        return Ok(None);
+    }
+    let bases = base_types(catalog, oid).await?;
+    let mut changed = shape.clone();
+    for (name, details) in &mut changed.details {
+        let present = bases.get(name).and_then(|base| base.labels.clone());
+        if let Some((known, present)) = details.labels.as_mut().zip(present) {
+            known.labels = present;
+        }
+    }
+    Ok((changed != *shape).then_some(changed))
 }
 
 async fn base_types(catalog: &Catalog, oid: u32) -> Result<BTreeMap<String, BaseType>> {
@@ -171,7 +215,7 @@ async fn base_types(catalog: &Catalog, oid: u32) -> Result<BTreeMap<String, Base
             id: (row.get(1), row.get(2)),
             depth: row.get(3),
             name: row.get(4),
-            is_enum: row.get(5),
+            labels: row.get(5),
             collation: row.get::<_, Option<String>>(6).filter(|name| !is_by_bytes(name)),
             is_deterministic: row.get(7),
             money_scale: row.get::<_, i32>(8) as i8,
@@ -190,6 +234,24 @@ fn as_text(type_name: &str, remedy: &str) -> Comparison {
 }
 
 impl BaseType {
+    /// Returns its native type, if that is stored as a string but is no `text`.
+    fn sql_type(&self) -> Option<SqlType> {
+        const HEADER: i32 = 4;
+        Some(match self.name.as_str() {
+            "uuid" => SqlType::Uuid,
+            "json" => SqlType::Json,
+            "jsonb" => SqlType::Jsonb,
+            // Its limit may rise without a new copy.
+            "varchar" => SqlType::Varchar(Length::Any),
+            "bpchar" => SqlType::Bpchar(Some(u64::try_from(self.id.1 - HEADER).ok()?)),
+            _ => return None,
+        })
+    }
+
+    fn mirrored_enum(&self) -> Option<MirroredEnum> {
+        Some(MirroredEnum { name: self.name.clone(), labels: self.labels.clone()? })
+    }
+
     /// Returns the type that it has only with native types.
     fn native_type(&self) -> Option<DataType> {
         match Type::from_oid(self.id.0)?.name() {
@@ -219,7 +281,7 @@ impl BaseType {
             Some(Comparison::new(mismatch, advice.to_owned(), normalizers))
         };
         match self.name.as_str() {
-            _ if self.is_enum => advised(
+            _ if self.labels.is_some() => advised(
                 Mismatch::Order,
                 "is an enum in PostgreSQL, but is ordered by the text of its labels; name the labels with IN, or order by a CASE",
                 &[],

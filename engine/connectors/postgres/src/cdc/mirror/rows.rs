@@ -285,7 +285,10 @@ mod tests {
         change(&mut rows, "", "1 a 1.251").unwrap();
         let changes = rows.take().unwrap().unwrap();
         assert_eq!(lines(&changes), ["+1,a,1.25", "+1,a,"]);
-        assert_eq!(changes.misfits, [Misfit { row: 1, column: 2, value: "1.251".to_owned() }]);
+        assert_eq!(
+            changes.misfits,
+            [Misfit { row: 1, column: 2, value: "1.251".to_owned(), is_rounded: false }]
+        );
     }
 
     #[test]

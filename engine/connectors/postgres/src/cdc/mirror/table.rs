@@ -9,7 +9,7 @@ use rainstorm_core::connector::upstream::{Revision, Shape, Subscription, Transac
 
 use super::Source;
 use super::catalog::{BEGIN_SNAPSHOT, Catalog, Definition};
-use super::columns::Choices;
+use super::columns::{Choices, with_new_labels};
 use super::rows::Rows;
 use super::stored::State;
 use crate::catalog::RemoteColumn;
@@ -134,6 +134,12 @@ impl<'a> Table<'a> {
         table.check(&self.state, shape)?;
         if table.has_columns_beyond(shape) && !self.subscription.ignores_new_columns {
             return self.extend(table, old, new).await.map(Some);
+        }
+        if let Some(shape) = with_new_labels(self.catalog, oid, shape).await? {
+            let subscription =
+                Subscription { shape, state: self.state.encode(), ..self.subscription.clone() };
+            let values = RecordBatch::new_empty(Arc::new(Schema::empty()));
+            return Ok(Some(Revision::Extended { subscription: Box::new(subscription), values }));
         }
         let digests = self.catalog.digests(&[oid], &self.source.publication).await?;
         let digest = digests.get(&oid).copied().filter(|_| !self.guard.is_harmful());

@@ -4,6 +4,7 @@
 //! DISTINCT and set operations become GROUP BY, which `normalize::jsonb_groups` completes.
 
 use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_functions::values::key_function;
 use rainstorm_parser::parse::snippet;
 use rainstorm_parser::visit::change_expressions;
 use sqlparser::ast::{
@@ -33,8 +34,8 @@ impl Resolver<'_> {
             let column = selected_column(key, selected).map(|(_, column)| column.kind.clone());
             let kind = self.translate(key, scope);
             let kind = column.unwrap_or(kind);
-            self.has_key(&kind)
-                .then(|| format!("{}($0)", super::JSONB_KEY))
+            (key_function(&kind).filter(|_| self.has_key(&kind)))
+                .map(|function| format!("{function}($0)"))
                 .or_else(|| self.enum_position(&kind))
         };
         keys.map(template).collect()
@@ -88,14 +89,15 @@ impl Resolver<'_> {
         }
         let key_of = |(group, kind)| {
             let position = literal(group).and_then(|_| selected_column(group, &scope.aliases));
-            if !self.has_key(position.map_or(kind, |(_, column)| &column.kind)) {
+            let kind = position.map_or(kind, |(_, column)| &column.kind);
+            if !self.has_key(kind) {
                 return None;
             }
             let mut key = match position {
                 Some((index, column)) => selected_value(index, column, &select.projection),
                 None => group.clone(),
             };
-            to_key(&mut key);
+            to_key(&mut key, kind);
             Some(key)
         };
         let keys: Vec<_> = groups.iter().zip(&kinds).filter_map(key_of).collect();
@@ -110,7 +112,7 @@ impl Resolver<'_> {
             for key in window.partition_by.iter_mut().chain(order) {
                 let kind = self.translate(key, scope);
                 if self.has_key(&kind) {
-                    to_key(key);
+                    to_key(key, &kind);
                 }
                 self.order_by_labels(&kind, [key]);
             }
@@ -183,8 +185,11 @@ impl Resolver<'_> {
         if let SetExpr::Select(select) = &mut grouped {
             let names = || columns.list.iter().map(name_of);
             let jsonb = columns.list.iter().filter(|column| self.has_key(&column.kind));
-            let mut keys: Vec<_> = jsonb.map(name_of).collect();
-            keys.iter_mut().for_each(to_key);
+            let keys = jsonb.map(|column| {
+                let mut key = name_of(column);
+                to_key(&mut key, &column.kind);
+                key
+            });
             select.projection = names().map(SelectItem::UnnamedExpr).collect();
             select.group_by = GroupByExpr::Expressions(names().chain(keys).collect(), Vec::new());
         }

@@ -7,12 +7,12 @@
 //! a < b  =>  postgres_jsonb_key(a) < postgres_jsonb_key(b)
 //! ```
 //!
-//! This module translates expressions, and `clauses` the clauses of a query.
+//! A `char` without a length is compared in the same way. This module translates expressions, and `clauses` the clauses of a query.
 
 mod clauses;
 
 use rainstorm_core::semantics::SemanticsVersion;
-use rainstorm_functions::postgres::JSONB_KEY;
+use rainstorm_functions::values::key_function;
 use rainstorm_parser::parse::{call, snippet};
 use sqlparser::ast::{
     DuplicateTreatment, Expr, Function, FunctionArgumentClause, FunctionArguments, Ident,
@@ -23,43 +23,37 @@ use super::calls::values;
 use super::floats::Purpose;
 use super::template::taken;
 use crate::resolve::Resolver;
-use crate::resolve::kind::Kind;
 use crate::resolve::scope::Scope;
+use rainstorm_core::sql_type::SqlType;
 
-/// Replaces a value with its key.
-pub(super) fn to_key(value: &mut Expr) {
-    let span = value.span();
-    *value = call(JSONB_KEY, vec![taken(value)], span);
+/// Replaces a value with its key, if its type has keys.
+pub(super) fn to_key(value: &mut Expr, kind: &SqlType) {
+    if let Some(function) = key_function(kind) {
+        let span = value.span();
+        *value = call(function, vec![taken(value)], span);
+    }
+}
+
+/// Like [`to_key`], for a value that is compared as one of the type `common`. A `char(n)` is its own key.
+pub(super) fn to_key_of(value: &mut Expr, own: &SqlType, common: &SqlType) {
+    if !matches!(own.leaf(), SqlType::Bpchar(Some(_))) {
+        to_key(value, common);
+    }
 }
 
 impl Resolver<'_> {
-    /// Returns whether values of a kind are compared by their keys.
-    pub(in crate::resolve) fn has_key(&self, kind: &Kind) -> bool {
-        *kind.leaf() == Kind::Jsonb && self.version() >= SemanticsVersion::V4
+    /// Returns whether values of a type are compared by their keys.
+    pub(in crate::resolve) fn has_key(&self, kind: &SqlType) -> bool {
+        key_function(kind).is_some() && self.version() >= SemanticsVersion::V4
     }
 
-    /// Translates expressions that are compared with each other, and returns their common kind.
+    /// Translates expressions that are compared with each other, and returns their common type.
     pub(super) fn comparable<'e>(
         &mut self,
         exprs: impl IntoIterator<Item = &'e mut Expr>,
         scope: &Scope<'_>,
-    ) -> Kind {
-        self.comparable_for(exprs, Purpose::Comparison, scope)
-    }
-
-    /// Like [`comparable`](Self::comparable), with the rule by which the expressions get one type.
-    pub(super) fn comparable_for<'e>(
-        &mut self,
-        exprs: impl IntoIterator<Item = &'e mut Expr>,
-        purpose: Purpose,
-        scope: &Scope<'_>,
-    ) -> Kind {
-        let mut exprs: Vec<_> = exprs.into_iter().collect();
-        let kind = self.unify(exprs.iter_mut().map(|expr| &mut **expr), purpose, scope);
-        if self.has_key(&kind) {
-            exprs.into_iter().for_each(to_key);
-        }
-        kind
+    ) -> SqlType {
+        self.unify(exprs, Purpose::Comparison, scope)
     }
 
     /// Translates an expression by which rows are sorted or partitioned.
@@ -72,19 +66,30 @@ impl Resolver<'_> {
     /// Translates `value IN (query)`.
     pub(super) fn in_query(&mut self, value: &mut Expr, query: &mut Query, scope: &Scope<'_>) {
         let kind = self.typed(value, scope);
-        if self.has_key(&kind) && self.subquery_kinds(query, scope) == [kind] {
-            to_key(value);
-            select_keys(query);
+        let is_char = matches!(kind, SqlType::Bpchar(_));
+        if !is_char && !self.has_key(&kind) {
+            return;
+        }
+        let [listed] = &self.subquery_kinds(query, scope)[..] else { return };
+        let common = SqlType::common([&kind, listed]);
+        if is_char || kind == *listed {
+            to_key(value, &kind);
+            select_keys(query, listed, &common);
         }
     }
 
     /// Translates a call that compares its arguments, if they are `jsonb`.
-    pub(super) fn jsonb_call(&self, expr: &mut Expr, name: &str, kinds: &[Kind]) -> Option<Kind> {
+    pub(super) fn jsonb_call(
+        &self,
+        expr: &mut Expr,
+        name: &str,
+        kinds: &[SqlType],
+    ) -> Option<SqlType> {
         let Expr::Function(function) = expr else { return None };
-        let kind = Some(Kind::common(kinds)).filter(|kind| self.has_key(kind))?;
-        let is_scalar = kind == Kind::Jsonb;
-        let normalized = |(value, kind): (&mut Expr, &Kind)| match kind {
-            Kind::Untyped => self.filled("postgres_jsonb($0)", &[taken(value)]),
+        let kind = Some(SqlType::common(kinds)).filter(|kind| self.has_key(kind))?;
+        let is_scalar = kind == SqlType::Jsonb;
+        let normalized = |(value, kind): (&mut Expr, &SqlType)| match kind {
+            SqlType::Untyped => self.filled("postgres_jsonb($0)", &[taken(value)]),
             _ => taken(value),
         };
         match name {
@@ -104,8 +109,8 @@ impl Resolver<'_> {
                 Some(kind)
             }
             "count" if is_distinct(function) => {
-                values(function).for_each(to_key);
-                Some(Kind::BigInt)
+                values(function).for_each(|value| to_key(value, &kind));
+                Some(SqlType::BigInt)
             }
             "array_agg" | "json_agg" | "jsonb_agg" if is_scalar && is_distinct(function) => {
                 self.distinct_values(expr, name)
@@ -116,10 +121,10 @@ impl Resolver<'_> {
 
     /// Translates an aggregate of distinct values. DataFusion sorts them only by themselves, so they
     /// are collected as texts, and the array is then sorted and freed of equal values.
-    fn distinct_values(&self, expr: &mut Expr, name: &str) -> Option<Kind> {
+    fn distinct_values(&self, expr: &mut Expr, name: &str) -> Option<SqlType> {
         let Expr::Function(function) = expr else { return None };
         let mut key = values(function).next()?.clone();
-        to_key(&mut key);
+        to_key(&mut key, &SqlType::Jsonb);
         let FunctionArguments::List(list) = &mut function.args else { return None };
         let order = match &list.clauses[..] {
             [] => OrderByOptions::default(),
@@ -135,21 +140,23 @@ impl Resolver<'_> {
         let array = self
             .filled("postgres_jsonb_distinct($0, $1, $2)", &[taken(expr), descends, nulls_first]);
         let (template, kind) = match name {
-            "array_agg" => ("$0", Kind::Jsonb.array()),
-            "json_agg" => ("postgres_json_array($0, ', ')", Kind::Json),
-            _ => ("postgres_json_array($0, ', ')", Kind::Jsonb),
+            "array_agg" => ("$0", SqlType::Jsonb.array()),
+            "json_agg" => ("postgres_json_array($0, ', ')", SqlType::Json),
+            _ => ("postgres_json_array($0, ', ')", SqlType::Jsonb),
         };
         *expr = self.filled(template, &[array]);
         Some(kind)
     }
 }
 
-/// Makes a resolved subquery of one column return the keys of its values.
-pub(super) fn select_keys(query: &mut Query) {
+/// Makes a resolved subquery of one column return the keys by which its values compare as the type `common`.
+pub(super) fn select_keys(query: &mut Query, own: &SqlType, common: &SqlType) {
+    let is_own_key = matches!(own.leaf(), SqlType::Bpchar(Some(_)));
+    let Some(function) = key_function(common).filter(|_| !is_own_key) else { return };
     let mark = query.format_clause.take();
-    let mut outer = snippet::query(
-        "SELECT postgres_jsonb_key(`value`) AS `key` FROM (SELECT 1) AS `keyed` (`value`)",
-    );
+    let mut outer = snippet::query(&format!(
+        "SELECT {function}(`value`) AS `key` FROM (SELECT 1) AS `keyed` (`value`)"
+    ));
     if let Some(inner) = clauses::derived_table(&mut outer) {
         std::mem::swap(query, inner);
     }

@@ -162,7 +162,7 @@ impl Generation {
     /// Returns it in the form for a worker, unless only the leader can apply its changes.
     pub(super) fn for_worker(&self) -> Option<SentGeneration> {
         let is_plain = self.is_consistent()
-            && self.misfits().is_empty()
+            && !self.misfits().has_nulls()
             && self.subscription().shape.foreign_keys.is_empty();
         is_plain.then(|| SentGeneration {
             name: self.table.name.clone(),
@@ -192,7 +192,8 @@ impl Generation {
     }
 
     /// Applies its policy to the misfits of changes. The error is the reason for which it must stop.
-    pub(super) fn admit(&self, changes: RowChanges) -> Result<RowChanges> {
+    pub(super) fn admit(&self, mut changes: RowChanges) -> Result<RowChanges> {
+        changes.misfits.retain(|misfit| !self.state.misfits.knows(misfit, &self.relation));
         if changes.misfits.is_empty() {
             Ok(changes)
         } else {

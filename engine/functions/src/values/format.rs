@@ -1,6 +1,6 @@
 //! Converts values of any type to PostgreSQL's text and to JSON.
 //!
-//! The functions take the value, the session's zone, and whether decimals lose their trailing zeros.
+//! The functions take the value, the session's zone, and the flags of a [`Style`].
 
 use std::fmt::Write as _;
 use std::sync::Arc;
@@ -18,7 +18,7 @@ use rainstorm_core::postgres::number::{without_trailing_zeros, write_float};
 use rainstorm_core::postgres::{array, time};
 use rainstorm_core::time::Zone;
 
-use super::row::{Row, out_of_range};
+use crate::postgres::row::{Row, out_of_range};
 use crate::udf::SimpleUdf;
 use crate::{floor_cast, intervals_in_days};
 
@@ -47,6 +47,7 @@ struct Style {
     trims_zeros: bool,
     /// Whether strings hold JSON already.
     holds_json: bool,
+    has_iso_intervals: bool,
 }
 
 impl Style {
@@ -60,7 +61,7 @@ impl Style {
         };
         let row = Row { columns: &columns, index: 0 };
         let zone = if columns[0].is_empty() { Zone::UTC } else { row.zone(0)? };
-        Ok(Self { zone, trims_zeros: flag(1), holds_json: flag(2) })
+        Ok(Self { zone, trims_zeros: flag(1), holds_json: flag(2), has_iso_intervals: flag(3) })
     }
 
     fn texts(self, values: &ArrayRef) -> Result<StringViewArray> {
@@ -98,7 +99,12 @@ impl Style {
             }
             DataType::Duration(_) => self.texts(&intervals_in_days(values)?)?,
             DataType::Interval(_) => written::<IntervalMonthDayNanoType>(values, |it, out| {
-                time::write_interval(out, it.months, it.days, it.nanoseconds / 1000)
+                let write = if self.has_iso_intervals {
+                    time::write_iso_interval
+                } else {
+                    time::write_interval
+                };
+                write(out, it.months, it.days, it.nanoseconds / 1000)
             })?,
             DataType::List(element) if !element.data_type().is_nested() => {
                 let lists = values.as_list::<i32>();
@@ -151,7 +157,7 @@ impl Style {
     }
 }
 
-pub(super) fn json_string(text: &str) -> String {
+pub(crate) fn json_string(text: &str) -> String {
     let mut quoted = String::with_capacity(text.len() + 2);
     quote(text, &mut quoted);
     quoted

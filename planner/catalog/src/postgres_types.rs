@@ -1,9 +1,11 @@
-//! PostgreSQL's built-in types, from `types.txt`, with their names and modifiers.
+//! PostgreSQL's built-in types, from `postgres_types.txt`, with their names and modifiers.
 
 use std::sync::LazyLock;
 
 use arrow::datatypes::{DataType, TimeUnit};
+use rainstorm_core::sql_type::{Length, MICROTIME, SqlType, map_arrow_leaf, stored_digits};
 use rainstorm_core::time::instant_type;
+use serde::{Deserialize, Serialize};
 
 pub const DEFAULT_COLLATION: i64 = 100;
 pub const TEXT: i64 = 25;
@@ -33,7 +35,7 @@ pub struct BuiltIn {
 }
 
 pub static ALL: LazyLock<Vec<BuiltIn>> = LazyLock::new(|| {
-    let lines = include_str!("types.txt").lines().filter(|line| !line.starts_with('#'));
+    let lines = include_str!("postgres_types.txt").lines().filter(|line| !line.starts_with('#'));
     lines.map(|line| BuiltIn::parse(line).expect("tests read each type")).collect()
 });
 
@@ -79,11 +81,26 @@ pub fn functions() -> impl Iterator<Item = (i64, &'static str)> {
     all.filter(|(oid, _)| *oid != 0)
 }
 
-/// A type with its modifier, which is -1 if it has none.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// A type with its modifier, which is -1 if it has none. A built-in type is stored as its SQL.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
 pub struct Type {
     pub oid: i64,
     pub modifier: i64,
+}
+
+impl TryFrom<String> for Type {
+    type Error = String;
+
+    fn try_from(sql: String) -> Result<Self, String> {
+        Self::parse(&sql).ok_or_else(|| format!("unknown type '{sql}'"))
+    }
+}
+
+impl From<Type> for String {
+    fn from(of: Type) -> Self {
+        of.sql().unwrap_or_default()
+    }
 }
 
 impl Type {
@@ -143,38 +160,55 @@ impl Type {
     }
 
     /// Returns the type that holds the values of a column. Rows, maps and arrays of nested values are JSON.
-    pub fn of_stored(declared: &str, data_type: &DataType) -> Self {
-        let sql = match data_type {
-            DataType::List(element) if !element.data_type().is_nested() => {
-                let declared = declared.trim_start_matches("ARRAY<").trim_end_matches('>');
-                let element = Self::of_stored(declared, element.data_type());
-                return Self {
-                    oid: element.built_in().map_or(TEXT, |(of, _)| of.array_oid),
-                    ..element
-                };
+    pub fn of_stored(sql_type: &SqlType, data_type: &DataType) -> Self {
+        let name = match (data_type, sql_type) {
+            (DataType::List(item), _) if !item.data_type().is_nested() => {
+                let element = Self::of_stored(sql_type.leaf(), item.data_type());
+                let oid = element.built_in().map_or(TEXT, |(of, _)| of.array_oid);
+                return Self { oid, ..element };
             }
-            nested if nested.is_nested() => "json",
-            DataType::Boolean => "bool",
-            DataType::Int8 | DataType::Int16 | DataType::UInt8 => "int2",
-            DataType::Int32 | DataType::UInt16 => "int4",
-            DataType::Int64 | DataType::UInt32 | DataType::UInt64 => "int8",
-            DataType::Float32 => "float4",
-            DataType::Float64 => "float8",
-            DataType::Decimal128(precision, scale) => &format!("numeric({precision}, {scale})"),
-            DataType::Decimal256(..) => "numeric",
-            DataType::Binary | DataType::BinaryView | DataType::LargeBinary => "bytea",
-            DataType::Date32 => "date",
-            DataType::Time32(_) | DataType::Time64(_) => "time",
-            DataType::Timestamp(_, zone) => {
-                let digits =
-                    declared.split_once('(').map(|(_, rest)| rest).filter(|rest| *rest < "6");
-                let digits = digits.map(|rest| format!("({rest}")).unwrap_or_default();
-                &format!("timestamp{}{digits}", if zone.is_some() { "tz" } else { "" })
-            }
-            DataType::Interval(_) | DataType::Duration(_) => "interval",
-            _ => declared,
+            (nested, _) if nested.is_nested() => "json",
+            (DataType::UInt8, _) => "int2",
+            (DataType::UInt16, _) => "int4",
+            (DataType::UInt32 | DataType::UInt64, _) => "int8",
+            (DataType::Decimal256(..), _) => "numeric",
+            (DataType::BinaryView | DataType::LargeBinary, _) => "bytea",
+            (_, SqlType::Varchar(Length::Fixed(_))) => "bpchar",
+            _ => sql_type.short_name().unwrap_or("text").trim_matches('"'),
         };
-        Self::parse(sql).unwrap_or(Self::plain(TEXT))
+        let oid = ALL.iter().find(|of| of.name == name).map_or(TEXT, |of| of.oid);
+        let modifier = match data_type {
+            DataType::Decimal128(precision, scale) => {
+                Some((i64::from(*precision) << 16 | i64::from(*scale)) + HEADER)
+            }
+            DataType::Timestamp(..) => {
+                let digits = sql_type.digits().or_else(|| stored_digits(data_type));
+                digits.filter(|digits| *digits < 6).map(i64::from)
+            }
+            _ if sql_type.is_text() => sql_type.length().map(|length| length as i64 + HEADER),
+            _ => sql_type.digits().map(i64::from),
+        };
+        Self { oid, modifier: modifier.unwrap_or(-1) }
+    }
+
+    /// Like [`of_stored`](Self::of_stored), for values about which only their Arrow type is known.
+    pub fn of_arrow(data_type: &DataType) -> Self {
+        Self::of_stored(&SqlType::of_arrow(data_type), data_type)
+    }
+
+    /// Gives a column that is declared with this type what only the dialect `postgres` keeps of it.
+    pub fn refine(self, sql_type: &mut SqlType, data_type: &mut DataType) {
+        let length = self.length().map(i64::cast_unsigned);
+        let leaf = match self.built_in().map(|(of, _)| of.name) {
+            Some("bpchar") => SqlType::Bpchar(length),
+            Some("varchar") => SqlType::Varchar(length.map_or(Length::Any, Length::Max)),
+            Some("time") => {
+                *data_type = map_arrow_leaf(data_type, &|_| MICROTIME);
+                SqlType::with_digits(&MICROTIME, self.modifier.try_into().ok())
+            }
+            _ => return,
+        };
+        *sql_type = std::mem::take(sql_type).map_leaf(|_| leaf);
     }
 
     /// Returns the name of a built-in type in SQL.
@@ -228,6 +262,14 @@ impl Type {
     }
 }
 
+/// Returns the SQL type of a type in the catalog's tables.
+pub fn sql_type(name: &str) -> SqlType {
+    match name.strip_suffix("[]") {
+        Some(element) => sql_type(element).array(),
+        None => SqlType::named(name).unwrap_or_default(),
+    }
+}
+
 /// Returns the Arrow type of a type in the catalog's tables and functions.
 pub fn arrow_type(name: &str) -> DataType {
     if let Some(element) = name.strip_suffix("[]").or_else(|| name.strip_suffix("vector")) {
@@ -243,30 +285,5 @@ pub fn arrow_type(name: &str) -> DataType {
         "timestamptz" => instant_type(TimeUnit::Microsecond),
         _ if ["int8", "oid"].contains(&name) || name.starts_with("reg") => DataType::Int64,
         _ => DataType::Utf8View,
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn types_are_printed_as_postgresql_prints_them() {
-        let cases = [
-            ("VARCHAR (40)", "character varying(40)"),
-            ("char", "character(1)"),
-            ("decimal(10, 2)", "numeric(10,2)"),
-            ("numeric(5)", "numeric(5,0)"),
-            ("timestamptz(3)", "timestamp(3) with time zone"),
-            ("timestamp(6) without time zone", "timestamp(6) without time zone"),
-            ("varchar(3)[]", "character varying(3)[]"),
-            ("float(10)", "real"),
-            ("bigserial", "bigint"),
-            ("\"char\"", "\"char\""),
-        ];
-        for (written, printed) in cases {
-            assert_eq!(Type::parse(written).and_then(Type::sql).as_deref(), Some(printed));
-        }
-        assert_eq!(Type::parse("mood"), None);
     }
 }
