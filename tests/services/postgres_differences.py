@@ -19,7 +19,6 @@ FLOAT8 = 701
 REALS = 1021
 FLOATS = 1022
 VARCHAR = 1043
-TIME = 1083
 TIMESTAMP = 1114
 INTERVAL = 1186
 NUMERICS = 1231
@@ -139,30 +138,12 @@ def function_of_special_float(difference: Difference) -> bool:
     return is_special and is_function and difference.ours.text in NOT_FINITE
 
 
-def milliseconds_of_time(difference: Difference) -> bool:
-    values = difference.values(TIME)
-    return values is not None and values[0] == cut_to_milliseconds(values[1])
-
-
 def milliseconds_of_sum(difference: Difference) -> bool:
     values = difference.values(TIMESTAMP)
     if values is None or not difference.has_form(r"^\$\w+ [+-] \$\w+$"):
         return False
     ours, theirs = map(datetime.fromisoformat, values)
     return ours.microsecond % 1000 == 0 and abs(ours - theirs) < timedelta(milliseconds=1)
-
-
-def cut_to_milliseconds(time: str) -> str:
-    return time[:12].rstrip("0").rstrip(".") if "." in time else time
-
-
-def tie_before_2000(difference: Difference) -> bool:
-    values = difference.values(TIMESTAMP)
-    if values is None or not difference.has_form(r"AS TIMESTAMP\(0\)"):
-        return False
-    ours, theirs = map(datetime.fromisoformat, values)
-    is_tie = any(".5" in (operand.text or "") for operand in difference.operands)
-    return is_tie and theirs.year < 2000 and ours - theirs == timedelta(seconds=1)
 
 
 def equal_intervals(difference: Difference) -> bool:
@@ -175,7 +156,7 @@ def equal_intervals(difference: Difference) -> bool:
 def order_of_null_elements(difference: Difference) -> bool:
     arrays = (operand.text or "" for operand in difference.operands)
     has_null = any(re.search(r"[{,]NULL[,}]", array) for array in arrays)
-    orders = r"^\$(ints|texts|floats) [<>]=? |^(greatest|least)\(\$ints"
+    orders = r"^\$floats [<>]=? |^(greatest|least)\(\$ints"
     return has_null and difference.has_form(orders) and not difference.theirs.error
 
 
@@ -259,11 +240,9 @@ RULES: dict[str, Callable[[Difference], bool]] = {
     "rows and arrays: casts": cast_of_mixed_elements,
     "floats: out of range": float_out_of_range,
     "floats: NaN and infinity": function_of_special_float,
-    "`char(n)`, `name`: varchar": text_for_varchar,
+    "`varchar`, `name`: text": text_for_varchar,
     "`to_char`, `to_number`: other texts": numeral_beside_its_pattern,
-    "`time`: milliseconds": milliseconds_of_time,
     "`timestamp(p)`: sums": milliseconds_of_sum,
-    "`timestamp(p)`: ties": tie_before_2000,
     "`interval`: equal lengths": equal_intervals,
     "rows and arrays: NULL elements": order_of_null_elements,
     "JSON scalars: elements": element_of_json_scalar,

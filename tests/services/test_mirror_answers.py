@@ -46,18 +46,19 @@ def test_native_types_behave_as_in_postgres_and_others_warn(postgres, pg):
         "SELECT id FROM shop.t ORDER BY m LIMIT 1",
         "SELECT SUM(d), SUM(w) FROM shop.t",
         "SELECT id FROM shop.t WHERE s = 'small'",
+        "SELECT id FROM shop.t ORDER BY s LIMIT 1",
         *["SELECT g FROM shop.t"] * (postgres.version >= 18),
     ]:
         pg.assert_same(query)
         assert pg.warnings(query) == "", query
-    pg.sql("CREATE VIEW sizes AS SELECT s AS size FROM shop.t")
+    pg.sql("CREATE VIEW sizes AS SELECT s AS size FROM old.t")
     for query, column in [
-        ("SELECT id FROM shop.t ORDER BY s", "s"),
+        ("SELECT id FROM old.t ORDER BY s", "s"),
         ("SELECT MAX(size) FROM sizes", "s"),
         ("SELECT id FROM shop.t WHERE a > '192.0.2.10'", "a"),
         ("SELECT id FROM shop.t WHERE c = 'ab '", "c"),
         ("SELECT id FROM shop.t WHERE c LIKE '%b'", "c"),
-        ("SELECT MIN(x) FROM shop.t, UNNEST(ARRAY[s]) AS z (x)", "s"),
+        ("SELECT MIN(x) FROM old.t, UNNEST(ARRAY[s]) AS z (x)", "s"),
         ("SELECT id FROM old.t WHERE c = 'ab'", "c"),
         ("SELECT j FROM old.t GROUP BY j", "j"),
         ("CREATE MATERIALIZED VIEW v AS SELECT 1 AS n FROM old.t x JOIN old.t y ON x.i = y.i", "i"),
