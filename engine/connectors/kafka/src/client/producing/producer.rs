@@ -237,7 +237,10 @@ impl Producer {
         while producer.context().take_has_logged() {
             producer.poll(Duration::ZERO);
         }
-        if producer.context().undelivered().is_none() && producer.context().denial().is_none() {
+        // A message that is queued while librdkafka purges a failed producer gets no report.
+        let has_failed = producer.client().fatal_error().is_some();
+        let reports = producer.context();
+        if !has_failed && reports.undelivered().is_none() && reports.denial().is_none() {
             return Ok(());
         }
         Err(self.client.explain(&KafkaError::Canceled))
