@@ -115,18 +115,18 @@ MATERIALIZED = [f"public|{name}|materialized view|rainstorm" for name in ("price
     ("command", "expected"),
     [
         (r"\dt", [TABLE]),
-        (r"\dt+ public.ord*", [f"{TABLE}|permanent|heap|all orders"]),
+        (r"\dt+ public.ord*", [f"{TABLE}|permanent|heap|SIZE|all orders"]),
         (r"\dv", [VIEW]),
         (r"\dm", MATERIALIZED),
         (r"\d", [VIEW, TABLE, *MATERIALIZED]),
         (r"\l", ["rainstorm|rainstorm|UTF8|C|C|libc"]),
-        (r"\l+", ["rainstorm|rainstorm|UTF8|C|C|libc|pg_default"]),
+        (r"\l+", ["rainstorm|rainstorm|UTF8|C|C|libc|SIZE|pg_default"]),
         (r"\dn", ["public|rainstorm", "rainstorm|rainstorm"]),
     ],
 )
 def test_psql_lists_objects(port, command, expected):
     _title, _header, *listed, _count = psql(url(port, "rae"), command)
-    assert listed == expected
+    assert [re.sub(r"[1-9]\d* (bytes|kB)", "SIZE", line) for line in listed] == expected
 
 
 def test_psql_describes_a_table(port):
