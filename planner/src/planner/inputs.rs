@@ -178,8 +178,8 @@ impl ScriptPlanner<'_> {
                 Some((column.data_type.clone(), is_logical.then(|| column.sql_type.clone())))
             };
             let is_nullable = |table: &TableDefinition| {
-                let field = table.managed().and_then(|own| own.schema.column_with_name(&name));
-                field.is_some_and(|(_, field)| field.is_nullable())
+                let Some(own) = table.managed() else { return false };
+                own.schema.column_with_name(&name).is_some_and(|(_, field)| field.is_nullable())
             };
             if query::is_writable(old) && is_nullable(new) && !is_nullable(old) {
                 return Some(format!("relies on its column '{name}' being NOT NULL"));

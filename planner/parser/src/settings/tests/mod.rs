@@ -88,7 +88,7 @@ fn the_dialect_and_the_time_zone_decide_the_semantics() {
     assert!(settings.semantics().is_flink());
     assert_eq!(settings.semantics().zone.to_string(), "Europe/Berlin");
     settings.set("table.local-time-zone", "default").unwrap();
-    assert_eq!(settings.semantics().zone, Zone::UTC);
+    assert_eq!(settings.semantics().zone, rainstorm_core::time::Zone::UTC);
 }
 
 #[test]
