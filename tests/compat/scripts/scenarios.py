@@ -702,10 +702,10 @@ class ExactTypes(Scenario):
     def commands(self) -> list[Command]:
         rows = "('1.00', 'x', NULL), ('2', 'ab  ', '11:00:00.00005')"
         insert = f"INSERT INTO t (j, c, at) VALUES {rows} ON CONFLICT DO NOTHING"
-        return [query(f"{PostgresDialect.dialect} {insert}")]
+        return [query(f"{PostgresDialect.dialect} {insert}; SELECT * FROM latest")]
 
     def settle(self, cluster: Cluster) -> None:
-        """A read of the view waits for its changes."""
+        """The session that wrote has read the view, which waits for its changes."""
 
     def final_checks(self) -> dict[str, Command]:
         return self.stored_checks()
