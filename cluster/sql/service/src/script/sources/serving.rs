@@ -80,12 +80,12 @@ impl Serving {
     }
 
     /// Records the misfits of the generations. Until they `are_committed`, those of the catalog stay. When it
-    /// returns, the views that read their columns have stopped.
+    /// returns, the views that read their columns have stopped. Returns whether the catalog has changed.
     pub(super) async fn record_misfits(
         &mut self,
         generations: &BTreeMap<Key, Generation>,
         are_committed: bool,
-    ) -> Result<()> {
+    ) -> Result<bool> {
         let mut misfits = if are_committed { Misfits::new() } else { self.misfits.clone() };
         for ((table, _), generation) in generations {
             if !generation.is_copying() && !generation.misfits().is_empty() {
@@ -95,7 +95,7 @@ impl Serving {
             }
         }
         if misfits == self.misfits {
-            return Ok(());
+            return Ok(false);
         }
         let record = |mut catalog: Catalog| {
             for table in catalog.tables_of_source(&self.source).cloned().collect::<Vec<_>>() {
@@ -110,7 +110,7 @@ impl Serving {
         self.pipelines.planner.change_catalog(record).await?;
         self.misfits = misfits;
         Box::pin(self.pipelines.await_forbidden_builds()).await;
-        Ok(())
+        Ok(true)
     }
 
     /// Serves each newest generation that is consistent, and the columns that a served one has gained.
@@ -160,7 +160,8 @@ impl Serving {
     }
 }
 
-/// Returns the newest generation of a table once it is consistent, or the served one if it has gained columns.
+/// Returns the newest generation of a table once it is consistent, or the served one if it has gained
+/// columns or labels.
 fn due_generation(
     table: &Arc<TableDefinition>,
     generations: &BTreeMap<Key, Generation>,
@@ -172,7 +173,12 @@ fn due_generation(
             .filter(|(_, found)| found.is_consistent())
     };
     let (&key, generation) = consistent(newest).or_else(|| consistent(served.number))?;
-    (key.1 != served.number || generation.table.columns.len() != table.columns.len()).then(|| Due {
+    let labels_of = |table: &TableDefinition| -> Vec<_> {
+        table.attributes.details.values().filter_map(|details| details.labels.clone()).collect()
+    };
+    let has_grown = generation.table.columns.len() != table.columns.len()
+        || labels_of(&generation.table) != labels_of(table);
+    (key.1 != served.number || has_grown).then(|| Due {
         key,
         old: Arc::clone(table),
         new: generation.table.clone(),

@@ -304,8 +304,16 @@ impl Mirror {
     /// Commits the whole transactions and the copied ranges. Returns whether the state of a table has changed.
     async fn commit(&mut self) -> Result<bool> {
         let has_news = self.write().await?;
-        self.tables.serving.record_misfits(&self.tables.generations, true).await?;
+        self.record_misfits(true).await?;
         Ok(has_news)
+    }
+
+    /// Records new misfits, and has the source warn of them although its status is the same.
+    async fn record_misfits(&mut self, are_committed: bool) -> Result<()> {
+        if self.tables.serving.record_misfits(&self.tables.generations, are_committed).await? {
+            self.source.status.send_modify(|_| {});
+        }
+        Ok(())
     }
 
     async fn write(&mut self) -> Result<bool> {
@@ -342,7 +350,7 @@ impl Mirror {
             (Arc::clone(&self.relation), Some(serde_json::json!(position).to_string().into()));
         writes.push(MirrorWrite { relation, parts: Vec::new(), state, ends: false });
         steps.push(writes);
-        self.tables.serving.record_misfits(&self.tables.generations, false).await?;
+        self.record_misfits(false).await?;
         self.timeline.write_mirror_steps(steps).await?;
         (self.stored, self.stored_at) = (position.log, now);
         Ok(has_news)
