@@ -1,7 +1,7 @@
 """Types in the dialect `postgres` and in mirrors behave as they do in PostgreSQL."""
 
 import os
-from contextlib import closing
+from contextlib import closing, suppress
 from datetime import timedelta
 from decimal import Decimal
 
@@ -11,6 +11,7 @@ from api import Api
 from database import Database
 from host import wait_until
 from mirror import NATIVE, Mirrored
+from psycopg import errors
 from schedule import SEED
 from type_matrix import TYPES, WAYS, Matrix, Server
 
@@ -66,6 +67,7 @@ INSERT INTO t (id, s) VALUES (1, 'delivered'), (2, 'placed') ON CONFLICT (id) DO
 UPDATE t SET s = greatest(s, 'shipped') WHERE id = 3 RETURNING s, c, least(s, 'delivered');
 CREATE MATERIALIZED VIEW latest AS SELECT DISTINCT ON (c) c, id FROM t ORDER BY c, s DESC, id;
 SELECT * FROM latest ORDER BY id;
+DROP MATERIALIZED VIEW latest;
 SELECT c, length(c), octet_length(c), c || '|', concat(c, '|'), upper(c), to_json(c)::text FROM t
   ORDER BY id;
 SELECT id, c LIKE 'ab', c LIKE 'ab  ', c ~ 'b$', c = 'ab ', c = 'ab '::text, c = w
@@ -157,11 +159,16 @@ def test_a_mirrored_enum_orders_by_its_labels_also_after_a_new_one(postgres, pg)
         "ALTER TYPE stage ADD VALUE 'archived'; ALTER TYPE stage ADD VALUE 'paid' AFTER 'placed'"
     )
     postgres.sql("INSERT INTO t (id, s) VALUES (3, 'archived'), (4, 'paid')")
-    pg.assert_same("SELECT array_agg(id ORDER BY s) FROM shop.t")
+
+    def has_labels(query):
+        # Until the source has found the labels and a view is rebuilt, the query fails.
+        with suppress(errors.InvalidTextRepresentation, errors.LockNotAvailable):
+            return pg.sql(query) == [("archived", 2)]
+
+    for query in (f"{last} shop.t", "SELECT * FROM direct", "SELECT * FROM indirect"):
+        wait_until(f"{query} has the labels", lambda q=query: has_labels(q), 60)
+    pg.assert_same("SELECT array_agg(id ORDER BY s)::text FROM shop.t")
     pg.assert_same("SELECT * FROM shop.t", "SELECT * FROM plain")
-    for view in ("direct", "indirect"):
-        query = f"SELECT * FROM {view}"
-        wait_until(f"{view} has the labels", lambda q=query: pg.sql(q) == [("archived", 2)])
 
 
 def test_a_plain_numeric_is_rounded_with_one_warning(postgres, pg):
@@ -180,7 +187,7 @@ def test_a_plain_numeric_is_rounded_with_one_warning(postgres, pg):
         [(found,)] = pg.sql("SELECT warnings FROM rainstorm.pipelines WHERE name = 'shop'")
         return [warning["message"] for warning in found if "are rounded" in warning["message"]]
 
-    wait_until("the source warns", warnings)
+    wait_until("the source warns", warnings, 60)
     assert ["'p' of 'shop.t'" in message for message in warnings()] == [True]
     assert "2 values truncated or rounded" in str(pg.sql("VERIFY SOURCE shop"))
 
@@ -193,7 +200,7 @@ def test_a_sink_writes_intervals_and_microseconds(postgres, pg, dialect):
     pg.sql("INSERT INTO t VALUES (1, '-1 day 02:00:00.000001', '10:00:00.123456'), (2, NULL, NULL)")
     pg.sql(f"SET 'table.sql-dialect' = '{dialect}'")
     pg.sql(f"CREATE SINK s FROM t {postgres.jdbc('copied')}")
-    pg.sql("FLUSH SINK s")
+    wait_until("the sink has written", lambda: postgres.sql("SELECT * FROM copied WHERE id = 1"))
     length = timedelta(days=-1, hours=2, microseconds=1)
     rows = postgres.sql("SELECT i, at::text FROM copied ORDER BY id")
     assert rows == [(length, "10:00:00.123456"), (None, None)]

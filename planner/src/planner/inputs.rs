@@ -190,6 +190,9 @@ impl ScriptPlanner<'_> {
                 found if found != type_in(&stored_old) => {
                     return Some(format!("relies on the type of its column '{name}'"));
                 }
+                Some(_) if has_other_labels(old, new, &name) && orders_enums(graph) => {
+                    return Some(format!("relies on the order of the labels of '{name}'"));
+                }
                 Some(_) => {}
             }
         }
@@ -208,13 +211,8 @@ impl ScriptPlanner<'_> {
         let keeps_key = old.primary_key.is_empty()
             || !new.primary_key.is_empty()
                 && new.primary_key.iter().all(|it| old.primary_key.contains(it));
-        let ids = |graph: &JobGraph| {
-            graph
-                .dataflow()
-                .iter()
-                .filter(|it| it.is_checkpointed())
-                .map(Node::id)
-                .collect::<Vec<_>>()
+        let ids = |graph: &JobGraph| -> Vec<_> {
+            graph.dataflow().iter().filter(|it| it.is_checkpointed()).map(Node::id).collect()
         };
         if ids(graph) == ids(&job.graph)
             || !changes_watermark && keeps_key && old.managed().is_some()
@@ -229,6 +227,17 @@ impl ScriptPlanner<'_> {
             format!("relies on its key ({})", old.primary_key.join(", "))
         })
     }
+}
+
+/// Returns whether the labels of a mirrored enum differ between two definitions of its column.
+fn has_other_labels(old: &TableDefinition, new: &TableDefinition, column: &str) -> bool {
+    let labels = |table: &TableDefinition| table.attributes.details.get(column)?.labels.clone();
+    labels(old).zip(labels(new)).is_some_and(|(old, new)| old != new)
+}
+
+/// Returns whether any expression of a graph looks up the position of a label.
+fn orders_enums(graph: &JobGraph) -> bool {
+    format!("{graph:?}").contains("postgres_enum")
 }
 
 fn refusal(name: &str, cause: &str) -> SqlError {
