@@ -240,7 +240,7 @@ RULES: dict[str, Callable[[Difference], bool]] = {
     "rows and arrays: casts": cast_of_mixed_elements,
     "floats: out of range": float_out_of_range,
     "floats: NaN and infinity": function_of_special_float,
-    "`varchar`, `name`: text": text_for_varchar,
+    "`char(n)`, `name`: text": text_for_varchar,
     "`to_char`, `to_number`: other texts": numeral_beside_its_pattern,
     "`timestamp(p)`: sums": milliseconds_of_sum,
     "`interval`: equal lengths": equal_intervals,

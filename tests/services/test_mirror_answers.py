@@ -66,6 +66,11 @@ def test_native_types_behave_as_in_postgres_and_others_warn(postgres, pg):
         warnings = pg.warnings(query)
         assert DIFFERS in warnings and f"'{column}'" in warnings, query
     assert pg.warnings("SELECT * FROM old.t") == ""
+    pg.sql("SET 'table.sql-dialect' = 'postgres'")
+    for condition in ("c = 'ab '", "c LIKE '%b'", "concat(c, '.') = 'ab   .'"):
+        query = f"SELECT id FROM shop.t WHERE {condition}"
+        pg.assert_same(query)
+        assert pg.warnings(query) == "", query
 
 
 def test_the_key_of_a_mirror_determines_its_other_columns(postgres, pg):

@@ -15,6 +15,7 @@ use rainstorm_catalog::{CatalogTable, Namespace};
 use rainstorm_core::connector::upstream::{ColumnDetails, Comparison, Mismatch};
 use rainstorm_core::postgres::uuid::canonical_uuid;
 use rainstorm_core::traverse::Traverse as _;
+use rainstorm_functions::values::TRIMMED;
 
 use crate::privileges::is_visible;
 use crate::walk::{any_node, parts_of};
@@ -342,10 +343,13 @@ fn text_of(expr: &Expr) -> Option<&str> {
 /// Returns whether an expression over a `char(n)` depends on its padding, or on that of a constant.
 fn sees_padding(expr: &Expr, result: Option<&DataType>) -> bool {
     let is_prefix = |pattern: &str| pattern.ends_with('%') && !pattern.contains([' ', '_']);
+    let is_trimmed =
+        |part: &Expr| matches!(part, Expr::ScalarFunction(call) if call.name() == TRIMMED);
     match expr {
         Expr::Like(like) => !parts_of(&like.pattern).into_iter().filter_map(text_of).any(is_prefix),
         Expr::SimilarTo(_) => true,
         Expr::ScalarFunction(call) if PADDED.iter().any(|name| call.name().ends_with(name)) => true,
+        _ if parts_of(expr).into_iter().any(is_trimmed) => false,
         _ => {
             result == Some(&DataType::Boolean)
                 && parts_of(expr)

@@ -141,7 +141,7 @@ impl Choices<'_> {
             _ => None,
         };
         // A column with a length is padded again where it is shown.
-        let is_trimmed = form == Some(Form::Trimmed) && sql_type.leaf().length().is_none();
+        let is_trimmed = form == Some(Form::Trimmed);
         let details =
             ColumnDetails { declared, labels, comparison, is_trimmed, ..ColumnDetails::default() };
         Ok(MirroredColumn {
