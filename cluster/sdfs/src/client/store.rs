@@ -26,6 +26,9 @@ use crate::metadata::command::{Condition, RequestId};
 use crate::metadata::map::DirectoryListing;
 use crate::metadata::record::etag_text;
 
+/// How many deletions share a write to the log.
+const DELETES_PER_WRITE: usize = 512;
+
 /// The `object_store` interface to a local [`Sdfs`].
 ///
 /// Etags are unique per write. Updating a missing file fails with `Precondition`, and deleting one
@@ -124,15 +127,19 @@ impl ObjectStore for SdfsStore {
         locations: BoxStream<'static, Result<Path>>,
     ) -> BoxStream<'static, Result<Path>> {
         let fs = self.fs.clone();
-        let delete = move |location: Result<Path>| {
+        let delete = move |locations: Vec<Result<Path>>| {
             let fs = fs.clone();
             async move {
-                let location = location?;
-                fs.delete(location.as_ref(), RequestId::unique()).await?;
-                Ok(location)
+                let paths: Vec<&str> = locations.iter().flatten().map(Path::as_ref).collect();
+                let mut outcomes = fs.delete_all(&paths).await.into_iter();
+                stream::iter(locations).map(move |location| {
+                    let location = location?;
+                    outcomes.next().transpose()?;
+                    Ok(location)
+                })
             }
         };
-        locations.map(delete).buffered(64).boxed()
+        locations.ready_chunks(DELETES_PER_WRITE).then(delete).flatten().boxed()
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {

@@ -231,6 +231,17 @@ impl Sdfs {
         self.submit(Request { id, operation }, Vec::new()).await
     }
 
+    /// Deletes files with one write to the log, and returns the outcome for each.
+    pub(crate) async fn delete_all(&self, paths: &[&str]) -> Vec<Result<()>> {
+        let requests =
+            paths.iter().map(|&path| Request::new(Operation::Delete { path: path.into() }));
+        let outcomes = self.inner.replica.submit_all(requests.collect()).await;
+        self.repair_if_garbage();
+        let explained =
+            |outcome: Result<()>| outcome.map_err(|error| self.explain_lost_quorum(error));
+        outcomes.into_iter().map(explained).collect()
+    }
+
     /// Copies or renames a file atomically. A copy shares the chunks.
     pub(crate) async fn copy(
         &self,
@@ -260,10 +271,15 @@ impl Sdfs {
             .submit(request, pins)
             .await
             .map_err(|error| self.explain_lost_quorum(error))?;
+        self.repair_if_garbage();
+        Ok(())
+    }
+
+    /// Asks for a collection if a change has left chunks without a reference.
+    fn repair_if_garbage(&self) {
         if self.inner.references.take_garbage() {
             self.inner.chunks.request_repair();
         }
-        Ok(())
     }
 
     /// Rejects a write that would use the reserve of this disk, or of the disks of most masters. It

@@ -72,6 +72,7 @@ pub(super) fn size_of_request(request: &Request) -> usize {
     match &request.operation {
         Operation::Put { record, .. } => record.tail.len(),
         Operation::Append { data, .. } => data.len(),
+        Operation::Delete { path } => path.len(),
         _ => 0,
     }
 }

@@ -74,13 +74,17 @@ pub struct Progress {
     pub(crate) reached: Vec<(Uuid, Index)>,
 }
 
+/// A request, with the pins that protect its chunks until it is applied.
+pub(super) struct Change {
+    pub(super) request: Request,
+    pub(super) pins: Vec<Pins>,
+    pub(super) reply: Reply,
+}
+
 /// An input to the Raft thread.
 pub(super) enum Input {
-    Change {
-        request: Request,
-        pins: Vec<Pins>,
-        reply: Reply,
-    },
+    /// Requests that share a write to the disk.
+    Changes(Vec<Change>),
     /// Answered once all entries that were committed at the time of the request are applied.
     Read {
         reply: Reply,
@@ -154,7 +158,23 @@ impl Replica {
     /// `NotFound`, `AlreadyExists` or `Precondition` from the request; `NotLeading` or `Unsettled`
     /// if this node is not or no longer the leader; `Io` or `Failed` if the log cannot be written.
     pub(crate) async fn submit(&self, request: Request, pins: Vec<Pins>) -> Result<()> {
-        self.ask(|reply| Input::Change { request, pins, reply }).await?
+        self.ask(|reply| Input::Changes(vec![Change { request, pins, reply }])).await?
+    }
+
+    /// Submits requests without chunks together, and returns the outcome of each.
+    pub(crate) async fn submit_all(&self, requests: Vec<Request>) -> Vec<Result<()>> {
+        let with_reply = |request| {
+            let (reply, replied) = oneshot::channel();
+            (Change { request, pins: Vec::new(), reply }, replied)
+        };
+        let (changes, replies): (Vec<_>, Vec<_>) = requests.into_iter().map(with_reply).unzip();
+        // If the thread has ended, the changes are dropped, which closes their replies.
+        match &self.input {
+            Some(input) => drop(input.send(Input::Changes(changes)).await),
+            None => drop(changes),
+        }
+        let outcomes = futures::future::join_all(replies).await;
+        outcomes.into_iter().map(|outcome| outcome.unwrap_or(Err(FsError::Unsettled))).collect()
     }
 
     /// Waits until all entries committed so far are applied here, which makes a read linearizable.

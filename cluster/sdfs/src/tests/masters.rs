@@ -342,15 +342,27 @@ async fn a_write_is_one_sync_on_each_master_and_none_waits_for_another() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_stream_of_deletions_takes_one_sync() {
+    let cluster = Cluster::start(3).await;
+    let write = async || {
+        let paths =
+            futures::stream::iter((0..300).map(|number| Ok(Path::from(number.to_string()))));
+        let deleted = cluster.files().await.delete_stream(Box::pin(paths));
+        assert_eq!(deleted.try_collect::<Vec<_>>().await.unwrap().len(), 300);
+    };
+    assert_eq!(cluster.count_syncs(write).await, [1, 1, 1]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn writes_that_come_during_a_sync_share_the_next() {
     let cluster = Cluster::start(3).await;
     let write = async || {
         let files = cluster.files().await;
-        let paths = futures::stream::iter((0..50).map(|number| Ok(Path::from(number.to_string()))));
+        let paths: Vec<_> = (0..50).map(|number| Path::from(number.to_string())).collect();
         for disk in &cluster.disks {
             disk.stall(Call::Sync, "log-");
         }
-        let deletes = files.delete_stream(Box::pin(paths)).try_collect::<Vec<_>>();
+        let deletes = futures::future::try_join_all(paths.iter().map(|path| files.delete(path)));
         let resume = async { cluster.disks.iter().for_each(SimulatedDisk::resume) };
         let _ = futures::join!(tokio::task::unconstrained(deletes), resume);
     };

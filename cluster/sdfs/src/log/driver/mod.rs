@@ -18,12 +18,12 @@ use uuid::Uuid;
 use super::image::Image;
 use super::journal::Journal;
 use super::proposals::{Proposals, Proposed, answer, size_of_request};
-use super::replica::{Config, Input, Lead, Peers, Progress, Reply};
+use super::replica::{Change, Config, Input, Lead, Peers, Progress, Reply};
 use super::stored::{StoredLog, supersedes};
 use super::wal::AppendError;
-use crate::chunks::references::{Pins, References};
+use crate::chunks::references::References;
 use crate::error::{FsError, Result};
-use crate::metadata::command::{Command, Request};
+use crate::metadata::command::Command;
 use crate::metadata::table::Table;
 
 /// The maximum number of queued inputs that share one disk write.
@@ -148,7 +148,7 @@ impl Driver {
             let all: Vec<_> = first.into_iter().chain(more).collect();
             for input in all {
                 match input {
-                    Input::Change { request, pins, reply } => changes.push((request, pins, reply)),
+                    Input::Changes(more) => changes.extend(more),
                     Input::Read { reply } => reads.push(reply),
                     // Drop before the queue closes, which tells `stop` that all writes have ended.
                     Input::Stop => return drop(self),
@@ -182,7 +182,7 @@ impl Driver {
     /// Handles Raft messages and administrative requests.
     fn handle_input(&mut self, input: Input) {
         match input {
-            Input::Change { .. } | Input::Read { .. } | Input::Stop => {}
+            Input::Changes(_) | Input::Read { .. } | Input::Stop => {}
             Input::Message(from, message) => self.handle_message(from, message),
             Input::Fetched(image) => {
                 self.is_fetching = false;
@@ -226,13 +226,15 @@ impl Driver {
     }
 
     /// Batches requests into entries and proposes them.
-    fn propose(&mut self, changes: Vec<(Request, Vec<Pins>, Reply)>) {
+    fn propose(&mut self, changes: Vec<Change>) {
         let mut changes = changes.into_iter().peekable();
         let now_ms = self.clock.now_ms().max(self.table.now_ms());
         while changes.peek().is_some() {
             let mut command = Command { now_ms, requests: Vec::new() };
             let (mut replies, mut all_pins, mut size) = (Vec::new(), Vec::new(), 0);
-            while let Some((request, pins, reply)) = changes.next_if(|_| size < COMMAND_BYTES) {
+            while let Some(Change { request, pins, reply }) =
+                changes.next_if(|_| size < COMMAND_BYTES)
+            {
                 size += size_of_request(&request);
                 command.requests.push(request);
                 all_pins.extend(pins);
