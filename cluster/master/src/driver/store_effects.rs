@@ -141,7 +141,7 @@ impl Driver {
         let (runner, is_durable) = (self.runner.clone(), self.run.config.durable);
         let positions = self.positions.take().filter(|(epoch, _)| *epoch == checkpoint.epoch);
         let view = self.view.as_mut().zip(held.as_ref());
-        let copy = view.map(|(view, held)| view.copy(held, kept, clock.instant()));
+        let copy = view.map(|(view, held)| view.copy(held, kept, &self.outboxes, clock.instant()));
         self.store_effect.spawn(async move {
             if !is_durable {
                 job.committed(checkpoint.epoch, clock.now_ms());
@@ -185,6 +185,7 @@ impl Driver {
         let (outboxes, held) = (Arc::clone(&self.outboxes), self.held.clone());
         let compactors = self.maintenance.compactors();
         let generation = held.as_ref().map_or(id.generation.0, |held| held.head.generation);
+        let on_timeline = self.view.as_ref().and_then(|view| view.committed);
         // An idle view takes no later checkpoint, and its freshness spaces its commits.
         let is_due = savepoint.is_some() || self.view.is_some() || !self.run.config.durable;
         self.store_effect.spawn(async move {
@@ -192,7 +193,9 @@ impl Driver {
             tables.publish(&graph, &id, &committables).await?;
             compactors.after_commit(&committables);
             if outboxes.any_table().is_some() {
-                outboxes.publish(&held.ok_or_else(without_head)?.head, &id, &committables).await?;
+                let head = held.ok_or_else(without_head)?.head;
+                let last = on_timeline.or(head.checkpoints.last().copied());
+                outboxes.publish(head.generation, last, &id, &committables).await?;
                 super::refused::write_letters(&graph, &tables, outboxes.context(), &id).await?;
             }
             let commits = outboxes.commit_tables(generation, &id, &committables, is_due).await?;

@@ -1,7 +1,7 @@
 //! Connects the job of a view with the timeline, which sends its ticks and commits its checkpoints.
 //!
 //! The checkpoint store gets a copy of a checkpoint only if something there depends on it: the
-//! collection of garbage, a savepoint, another sink, or the end of the job.
+//! collection of garbage, a savepoint, a sink without an outbox, or the end of the job.
 
 use std::collections::BTreeSet;
 use std::future::pending;
@@ -14,14 +14,15 @@ use rainstorm_core::connector::Committable;
 use rainstorm_core::connector::share::DividedTick;
 use rainstorm_core::{Epoch, Error, Result};
 use rainstorm_jobs::{
-    CheckpointStore, Failure, HeldHead, JobManager, JobState, Kept, Manifest, Message, OperatorKey,
-    Trigger,
+    CheckpointRef, CheckpointStore, Failure, HeldHead, JobManager, JobState, Kept, Manifest,
+    Message, OperatorKey, Trigger,
 };
 use rainstorm_relation::{ErrorChanges, Part, check_shares};
 use rainstorm_timeline::{Opener, Timeline, Timestamp, ViewCommit, ViewJob};
 use tokio::runtime::Handle;
 
 use super::division::Divisible;
+use super::outboxes::Outboxes;
 use super::view_plan::ViewPlan;
 use super::worker_channel::Tick;
 use crate::registry::job::Job;
@@ -45,6 +46,8 @@ pub(super) struct View {
     triggered: Triggered,
     /// The manifest that was last given to the timeline.
     manifest: Option<Arc<Manifest>>,
+    /// The checkpoint that the timeline has committed last, which the store may lack.
+    pub(super) committed: Option<CheckpointRef>,
     /// Whether state files have been replaced since the last copy.
     has_garbage: bool,
     /// The earliest time of the next copy that is not required.
@@ -100,6 +103,7 @@ impl View {
             due: None,
             triggered: Triggered::default(),
             manifest: None,
+            committed: None,
             // Resuming the job has copied a manifest, which outdates an earlier one.
             has_garbage: true,
             next_copy: Instant::MIN,
@@ -230,10 +234,18 @@ impl View {
     }
 
     /// Decides whether the store gets a copy of the checkpoint that has been committed.
-    pub(super) fn copy(&mut self, held: &HeldHead, kept: Kept, now: Instant) -> Option<StoreCopy> {
+    pub(super) fn copy(
+        &mut self,
+        held: &HeldHead,
+        kept: Kept,
+        outboxes: &Outboxes,
+        now: Instant,
+    ) -> Option<StoreCopy> {
         let manifest = self.manifest.clone()?;
-        let is_required =
-            kept == Kept::ForGood || manifest.checkpoint.last || !manifest.sinks.is_empty();
+        self.committed = Some(manifest.checkpoint);
+        // An outbox has its own ledger. Other sinks rely on the checkpoints that `head` retains.
+        let needs_head = !manifest.sinks.is_empty() && outboxes.has_direct_sinks();
+        let is_required = kept == Kept::ForGood || manifest.checkpoint.last || needs_head;
         let is_useful = self.has_garbage || !held.has_own_checkpoint();
         self.is_copied = is_required || is_useful && now >= self.next_copy;
         if self.is_copied {

@@ -122,6 +122,11 @@ impl Outboxes {
         self.sinks.first().map(|(spec, _)| spec.table.as_str())
     }
 
+    /// Returns whether the job has a sink without an outbox.
+    pub(super) fn has_direct_sinks(&self) -> bool {
+        !self.direct_sinks.is_empty()
+    }
+
     /// Returns whether the job has committed rows that cannot be published until the user acts.
     pub(super) fn is_stuck(&self) -> bool {
         self.is_stuck.load(Ordering::Relaxed)
@@ -197,13 +202,15 @@ impl Outboxes {
         }
     }
 
-    /// Publishes a committed checkpoint, however long that takes, and deletes its chunks.
+    /// Publishes a committed checkpoint, however long that takes, and deletes its chunks. `generation` is
+    /// the job's, and `last` is the job's last committed checkpoint.
     ///
     /// # Errors
     /// `Cancelled` if the job was stopped while a target was unavailable.
     pub(super) async fn publish(
         &self,
-        head: &Head,
+        generation: u64,
+        last: Option<CheckpointRef>,
         id: &CommitId,
         committables: &BTreeMap<OperatorId, Vec<Committable>>,
     ) -> Result<()> {
@@ -211,9 +218,8 @@ impl Outboxes {
             return Err(loss.clone());
         }
         let checkpoint = Checkpoint { generation: id.generation, epoch: id.epoch };
-        // A savepoint of another job is not in `head`, and has nothing to publish.
-        let Some(own) = head.checkpoints.last().filter(|it| checkpoint_of(**it) == checkpoint)
-        else {
+        // A savepoint of another job has nothing to publish.
+        let Some(own) = last.filter(|last| checkpoint_of(*last) == checkpoint) else {
             return Ok(());
         };
         let began = self.clock.instant();
@@ -224,7 +230,7 @@ impl Outboxes {
                 sink: Some(encode_sink(spec)?),
                 state_directory: self.store.state_directory().to_string(),
                 run: id.job.to_string(),
-                generation: head.generation,
+                generation,
                 checkpoint_generation: own.generation,
                 epoch: own.epoch,
                 is_last: id.last,
