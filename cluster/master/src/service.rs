@@ -1,5 +1,6 @@
 //! The gRPC services that receive reports, watermarks and drain requests from workers.
 
+use rainstorm_core::condition::Condition;
 use rainstorm_core::{Attempt, Generation};
 use rainstorm_jobs::{Message, WorkerId};
 use rainstorm_macros::boxed;
@@ -74,6 +75,11 @@ impl MasterService for WorkerService {
             Some(Report::Snapshot(snapshot)) => job.checkpoint_reported(&worker, snapshot),
             Some(Report::Failed(failed)) if let Some(peer) = &failed.unreachable => {
                 job.cut_off(&worker, WorkerId::new(peer));
+            }
+            Some(Report::Failed(failed))
+                if let Some(named) = Condition::named(&request.condition) =>
+            {
+                job.note_condition(&failed.message, named);
             }
             _ => {}
         }

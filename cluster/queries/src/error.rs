@@ -3,9 +3,11 @@
 use std::fmt;
 
 use datafusion::error::DataFusionError;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::{Error, ErrorKind};
 use rainstorm_jobs::Failure;
 use rainstorm_jobs::codec::reports::{decode_kind, encode_kind};
+use rainstorm_proto::current::queries::FailedQuery;
 use rainstorm_proto::master::FailedReport;
 
 /// The first failure of a query, which later stages pass on unchanged.
@@ -13,6 +15,8 @@ use rainstorm_proto::master::FailedReport;
 pub struct QueryError {
     /// The error that the user gets.
     pub failure: Failure,
+    /// The condition of that error, if it has one.
+    pub condition: Option<Condition>,
     /// The name of the worker whose loss was the cause, if any.
     pub lost: Option<String>,
 }
@@ -21,19 +25,30 @@ impl QueryError {
     pub(crate) fn lost(worker: &str, cause: impl Into<String>) -> Self {
         let message = format!("worker {worker} was lost during the query");
         let failure = Failure { message, causes: vec![cause.into()], kind: ErrorKind::Unavailable };
-        Self { failure, lost: Some(worker.to_owned()) }
+        Self { failure, condition: None, lost: Some(worker.to_owned()) }
     }
 
-    pub(crate) fn of_report(report: FailedReport) -> Self {
+    pub(crate) fn of_report(report: FailedQuery) -> Self {
+        let condition = Condition::named(&report.condition);
+        let report = report.failure.unwrap_or_default();
         let kind = decode_kind(&report);
         let FailedReport { message, causes, unreachable, .. } = report;
-        Self { failure: Failure { message, causes, kind }, lost: unreachable }
+        Self { failure: Failure { message, causes, kind }, condition, lost: unreachable }
     }
 
-    pub(crate) fn into_report(self) -> FailedReport {
+    pub(crate) fn into_report(self) -> FailedQuery {
         let Failure { message, causes, kind } = self.failure;
         let kind = encode_kind(kind).into();
-        FailedReport { task: None, message, causes, kind, unreachable: self.lost }
+        FailedQuery {
+            failure: Some(FailedReport {
+                task: None,
+                message,
+                causes,
+                kind,
+                unreachable: self.lost,
+            }),
+            condition: self.condition.map(Condition::name).unwrap_or_default().to_owned(),
+        }
     }
 }
 
@@ -47,7 +62,7 @@ impl std::error::Error for QueryError {}
 
 impl From<Error> for QueryError {
     fn from(error: Error) -> Self {
-        Self { failure: error.into(), lost: None }
+        Self { condition: error.condition(), failure: error.into(), lost: None }
     }
 }
 

@@ -7,6 +7,7 @@ use arrow::datatypes::Schema;
 use datafusion::error::DataFusionError;
 use datafusion::physical_expr::PhysicalExpr;
 
+use crate::condition::Condition;
 use crate::wording::{ComputeFailure, reason, written_sql};
 
 /// The store name of an `object_store` error that reports a malformed Parquet file.
@@ -41,6 +42,15 @@ pub enum Error {
         location: String,
         /// The field, the value found and the value expected.
         reason: String,
+    },
+    /// A value does not fit the column into which it is inserted. The statement or job fails.
+    #[doc(hidden)]
+    #[error("{message}")]
+    Unassignable {
+        /// The table, the column and the value.
+        message: String,
+        /// The reason, if it has a condition.
+        condition: Option<Condition>,
     },
     /// A setting, a `WITH` option or a job graph is invalid. Nothing has been started.
     #[error("{0}")]
@@ -203,7 +213,9 @@ impl Error {
     #[must_use]
     pub fn kind(&self) -> ErrorKind {
         match self {
-            Self::Compute { .. } | Self::MalformedRow { .. } => ErrorKind::Data,
+            Self::Compute { .. } | Self::MalformedRow { .. } | Self::Unassignable { .. } => {
+                ErrorKind::Data
+            }
             Self::Invalid(_)
             | Self::Restore { .. }
             | Self::Memory { .. }
@@ -214,6 +226,18 @@ impl Error {
             Self::External { is_transient: false, .. } => ErrorKind::Invalid,
             Self::Closed | Self::Cancelled => ErrorKind::Unavailable,
             Self::Internal(_) => ErrorKind::Bug,
+        }
+    }
+
+    /// Returns the condition of this error, if it has one.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn condition(&self) -> Option<Condition> {
+        match self {
+            Self::Compute { source, .. } => Condition::of(&source.0),
+            Self::Unassignable { condition, .. } => *condition,
+            Self::Memory { .. } | Self::ProcessMemory { .. } => Some(Condition::OutOfMemory),
+            _ => None,
         }
     }
 

@@ -19,6 +19,8 @@
 pub mod batch;
 #[doc(hidden)]
 pub mod cancellation;
+#[doc(hidden)]
+pub mod condition;
 pub mod connector;
 #[doc(hidden)]
 pub mod delta_join;

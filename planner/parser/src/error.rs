@@ -3,6 +3,7 @@
 use std::fmt;
 
 use datafusion::error::DataFusionError;
+use rainstorm_core::condition::Condition;
 use sqlparser::tokenizer::{Location, Span};
 
 /// The category of a [`SqlError`].
@@ -94,6 +95,9 @@ pub enum SqlErrorCode {
     /// A foreign key refers to columns that are not unique. Users see it as an invalid statement.
     #[doc(hidden)]
     InvalidForeignKey,
+    /// A constant cannot be computed, or names an unknown type. Users see it as a type error.
+    #[doc(hidden)]
+    Constant(Condition),
 }
 
 impl SqlErrorCode {
@@ -107,7 +111,7 @@ impl SqlErrorCode {
             Self::UnknownColumn => "unknown_column",
             Self::UnknownFunction => "unknown_function",
             Self::Ambiguous => "ambiguous",
-            Self::Type | Self::InvalidValue => "type",
+            Self::Type | Self::InvalidValue | Self::Constant(_) => "type",
             Self::Unsupported => "unsupported",
             Self::InvalidOption => "invalid_option",
             Self::InvalidSetting => "invalid_setting",

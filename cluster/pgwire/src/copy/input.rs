@@ -9,6 +9,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::Field;
 use pgwire::messages::PgWireFrontendMessage as Frontend;
 use pgwire::messages::copy::CopyInResponse;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::postgres::label::Label;
 use rainstorm_core::semantics::{Dialect, Semantics};
 use rainstorm_core::time::Zone;
@@ -337,7 +338,8 @@ impl Import {
                     "'{text:.SHOWN_CHARACTERS$}' is not a valid {}",
                     column.sql_type.sql(&column.data_type)
                 );
-                error(sql_state::INVALID_TEXT, &reason)
+                let condition = column.data_type.is_temporal().then_some(Condition::InvalidTime);
+                error(sql_state::INVALID_TEXT, &reason).with_condition(condition)
             })?;
         }
         Ok(())

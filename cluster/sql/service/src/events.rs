@@ -7,6 +7,7 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::{Schema, SchemaRef};
 use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::graph::ChangelogMode;
 use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
 use rainstorm_core::{Error, JobId};
@@ -18,6 +19,7 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{
     ExecuteEvent, Failed, Rows, RowsFinished, RowsStarted, SortColumn, UpsertKey,
 };
+use rainstorm_queries::QueryError;
 use tokio::sync::mpsc;
 use tonic::Status;
 
@@ -46,6 +48,14 @@ impl Stop {
         self
     }
 
+    /// Adds the condition of a failure, if it has one.
+    pub(crate) fn with_condition(mut self, condition: Option<Condition>) -> Self {
+        if let Self::Failed(failed) = &mut self {
+            failed.reason = reason_of(condition);
+        }
+        self
+    }
+
     /// Returns what the client is told, unless it has disconnected.
     pub(crate) fn into_failure(self) -> Option<Failed> {
         match self {
@@ -64,7 +74,14 @@ impl From<Failure> for Stop {
 
 impl From<Error> for Stop {
     fn from(error: Error) -> Self {
-        Failure::from(error).into()
+        let condition = error.condition();
+        Self::from(Failure::from(error)).with_condition(condition)
+    }
+}
+
+impl From<QueryError> for Stop {
+    fn from(error: QueryError) -> Self {
+        Self::from(error.failure).with_condition(error.condition)
     }
 }
 
@@ -74,14 +91,19 @@ impl From<SqlErrors> for Stop {
     }
 }
 
-pub(crate) fn failed_at_run_time(Failure { message, causes, kind }: Failure) -> Failed {
+fn reason_of(condition: Option<Condition>) -> String {
+    condition.map(Condition::name).unwrap_or_default().to_owned()
+}
+
+fn failed_at_run_time(Failure { message, causes, kind }: Failure) -> Failed {
     Failed { message, causes, sql_state: sql_state::of_kind(kind).to_owned(), ..Failed::default() }
 }
 
 /// Describes an error of the service itself. A lack of memory has a SQLSTATE of its own.
 pub(crate) fn failed_with(error: Error) -> Failed {
     let is_memory = matches!(error, Error::Memory { .. } | Error::ProcessMemory { .. });
-    let mut failed = failed_at_run_time(error.into());
+    let reason = reason_of(error.condition());
+    let mut failed = Failed { reason, ..failed_at_run_time(error.into()) };
     if is_memory {
         sql_state::OUT_OF_MEMORY.clone_into(&mut failed.sql_state);
     }
@@ -92,11 +114,14 @@ pub(crate) fn failed_in_text(errors: SqlErrors) -> Failed {
     let message = errors.to_string();
     let code = errors.0.first().map_or(SqlErrorCode::Internal, |error| error.code);
     let sql_errors = errors.0.into_iter().map(to_wire).collect();
+    let condition =
+        if let SqlErrorCode::Constant(condition) = code { Some(condition) } else { None };
     Failed {
         sql_errors,
         message,
+        causes: Vec::new(),
         sql_state: sql_state::of_code(code).to_owned(),
-        ..Failed::default()
+        reason: reason_of(condition),
     }
 }
 

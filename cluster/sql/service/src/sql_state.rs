@@ -1,6 +1,7 @@
 //! The SQLSTATE codes of errors, with the values that PostgreSQL gives them.
 
 use rainstorm_core::ErrorKind;
+use rainstorm_core::condition::Condition;
 use rainstorm_planner::error::SqlErrorCode;
 
 pub const SUCCESS: &str = "00000";
@@ -55,6 +56,8 @@ pub enum Reason {
     SnapshotRequired,
     /// The columns of a prepared statement have changed, so it must be prepared again.
     StalePlan,
+    /// The error has a SQLSTATE of its own in the dialect `postgres`.
+    Condition(Condition),
 }
 
 impl Reason {
@@ -65,11 +68,15 @@ impl Reason {
             Self::SnapshotRequired => "snapshot_required",
             // Drivers know this routine of PostgreSQL.
             Self::StalePlan => "RevalidateCachedQuery",
+            Self::Condition(condition) => condition.name(),
         }
     }
 
     pub(crate) fn named(name: &str) -> Option<Self> {
-        [Self::SnapshotRequired].into_iter().find(|reason| reason.name() == name)
+        if name == Self::SnapshotRequired.name() {
+            return Some(Self::SnapshotRequired);
+        }
+        Condition::named(name).map(Self::Condition)
     }
 }
 
@@ -82,7 +89,7 @@ pub fn of_code(code: SqlErrorCode) -> &'static str {
         SqlErrorCode::UnknownColumn => UNDEFINED_COLUMN,
         SqlErrorCode::UnknownFunction => "42883",
         SqlErrorCode::Ambiguous => "42702",
-        SqlErrorCode::Type => "42804",
+        SqlErrorCode::Type | SqlErrorCode::Constant(_) => "42804",
         SqlErrorCode::Unsupported => FEATURE_NOT_SUPPORTED,
         SqlErrorCode::InvalidOption | SqlErrorCode::InvalidSetting => INVALID_PARAMETER_VALUE,
         SqlErrorCode::Exists => "42P07",

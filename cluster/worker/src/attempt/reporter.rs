@@ -5,6 +5,7 @@ use std::future::pending;
 use std::sync::Arc;
 use std::time::Duration;
 
+use rainstorm_core::condition::Condition;
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::codec::reports::encode_kind;
 use rainstorm_proto::current::master::report_request::Report;
@@ -43,6 +44,8 @@ pub(crate) struct Reporter {
     /// The reports that a new leader must receive again: at most two per task.
     replayable: Vec<Report>,
     pace: Pace,
+    /// The condition of the reported failure.
+    condition: Option<Condition>,
 }
 
 /// The task that writes a checkpoint's state and returns its report.
@@ -86,6 +89,7 @@ impl Reporter {
             storing: None,
             chain: DeltaChain::default(),
             replayable: Vec::new(),
+            condition: None,
         }
     }
 
@@ -195,6 +199,9 @@ impl Reporter {
     }
 
     async fn fail(&mut self, task: Option<TaskId>, error: Error) -> Result<(), Ended> {
+        if !matches!(self.failure, Failure::Reported) {
+            self.condition = error.condition();
+        }
         self.report_failure(failed_report(task, &error)).await
     }
 
@@ -285,6 +292,7 @@ impl Reporter {
             progress: Some(progress),
             tasks: self.attempt.measures(),
             event_time: progress::event_time(self.attempt.graph(), self.attempt.metrics()),
+            condition: self.condition.map(Condition::name).unwrap_or_default().to_owned(),
             report,
         };
         let clock = &self.shared.config.connectors.clock;

@@ -9,6 +9,8 @@ use arrow::datatypes::{DataType, Int64Type, TimeUnit};
 use arrow::error::ArrowError;
 use chrono::{DateTime, Datelike, NaiveDateTime, Timelike};
 
+use crate::condition::Condition;
+
 /// Formats a timestamp column as strings. Other columns are returned unchanged.
 pub fn column_as_text(column: &ArrayRef) -> Result<ArrayRef, ArrowError> {
     let DataType::Timestamp(unit, zone) = column.data_type() else {
@@ -101,7 +103,8 @@ impl TimestampFormatter {
         if self.second != Some(second) {
             let time = DateTime::from_timestamp(second, 0).ok_or_else(|| {
                 let unit = self.unit;
-                ArrowError::ComputeError(format!("timestamp {number} ({unit:?}) is out of range"))
+                Condition::TimeOutOfRange
+                    .arrow_error(format!("timestamp {number} ({unit:?}) is out of range"))
             })?;
             self.second = Some(second);
             self.second_text.clear();

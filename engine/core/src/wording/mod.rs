@@ -26,6 +26,7 @@ use datafusion::physical_expr::expressions::{CastExpr, Column, Literal};
 use datafusion::physical_expr::{PhysicalExpr, ScalarFunctionExpr};
 use datafusion::physical_expr_common::physical_expr::fmt_sql;
 
+pub(crate) use self::causes::library_condition;
 use self::function_names::{
     AS_WRITTEN, ASSIGN, ASSIGN_V4, CHAINS, CHECKED_CONCAT, EQUAL_FLOATS, EQUAL_NANS,
     INTERVAL_TIMES, JOIN_KEY, RENAME_FIELDS, SORT_KEY, STAGED, TO_COARSER, aggregate_name,

@@ -8,12 +8,13 @@ use arrow::datatypes::{DataType, Field, FieldRef, Float32Type, Float64Type};
 use arrow::error::ArrowError;
 use arrow::util::display::array_value_to_string;
 use datafusion::common::internal_err;
-use datafusion::error::{DataFusionError, Result};
+use datafusion::error::Result;
 use datafusion::logical_expr::{
     ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
 use rainstorm_core::Error;
+use rainstorm_core::condition::Condition;
 pub use rainstorm_core::wording::function_names::{ASSIGN, ASSIGN_V4};
 use rainstorm_core::wording::{reason, type_sql};
 
@@ -66,12 +67,11 @@ impl ScalarUDFImpl for Assign {
             if self.name == ASSIGN_V4 { assign_digits(&values, to) } else { assign(&values, to) };
         match assigned {
             Ok(assigned) => Ok(ColumnarValue::Array(assigned)),
-            Err(reason) => {
+            Err(error) => {
                 let (table, column) = (text(table)?, text(column)?);
-                Err(DataFusionError::External(Box::new(Error::MalformedRow {
-                    location: format!("insert into table '{table}'"),
-                    reason: format!("column '{column}': {reason}"),
-                })))
+                let reason = reason(&error);
+                let message = format!("insert into table '{table}': column '{column}': {reason}");
+                Err(Error::Unassignable { message, condition: Condition::of(&error) }.into())
             }
         }
     }
@@ -84,37 +84,32 @@ fn text(argument: &ColumnarValue) -> Result<String> {
     }
 }
 
-fn told(error: ArrowError) -> String {
-    reason(&DataFusionError::from(error))
-}
-
 /// Like [`assign`], but a float becomes the decimal of its shortest digits. Arrow multiplies it by a
 /// power of ten, which makes 1.005 less than a half above 1.00.
-fn assign_digits(values: &ArrayRef, to: &DataType) -> std::result::Result<ArrayRef, String> {
+fn assign_digits(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
     let of_leaves = |values: &ArrayRef, to: &DataType| match to {
         DataType::Decimal128(precision, scale) if values.data_type().is_floating() => {
             let texts = cast(values, &DataType::Utf8View)?;
             let texts = texts.as_string_view().iter();
             let numbers: Decimal128Array =
                 texts.map(|text| decimal(text?, *precision, *scale)).collect();
-            complete(values, Arc::new(numbers.with_data_type(to.clone())))
-                .map_err(ArrowError::CastError)
+            complete(values, Arc::new(numbers.with_data_type(to.clone()))).map_err(ArrowError::from)
         }
         _ => floor_cast(values, to),
     };
-    map_leaves(values, to, &of_leaves).map_err(told)
+    Ok(map_leaves(values, to, &of_leaves)?)
 }
 
 /// Casts values, or reports the one that does not fit.
-fn assign(values: &ArrayRef, to: &DataType) -> std::result::Result<ArrayRef, String> {
+fn assign(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
     if !to.is_numeric() {
-        return floor_cast(values, to).map_err(told);
+        return Ok(floor_cast(values, to)?);
     }
-    complete(values, cast_with_options(values, to, &CastOptions::default()).map_err(told)?)
+    complete(values, cast_with_options(values, to, &CastOptions::default())?)
 }
 
 /// Returns the numbers that values were cast to, or reports the first value that was lost.
-fn complete(values: &ArrayRef, cast: ArrayRef) -> std::result::Result<ArrayRef, String> {
+fn complete(values: &ArrayRef, cast: ArrayRef) -> Result<ArrayRef> {
     let lost = if cast.null_count() > values.logical_null_count() {
         (0..values.len()).find(|row| cast.is_null(*row) && values.is_valid(*row))
     } else {
@@ -124,7 +119,7 @@ fn complete(values: &ArrayRef, cast: ArrayRef) -> std::result::Result<ArrayRef, 
     let value = array_value_to_string(values, row).unwrap_or_default();
     let value =
         if value == "inf" || value == "-inf" { value.replace("inf", "Infinity") } else { value };
-    Err(format!("{value} does not fit {}", type_sql(cast.data_type())))
+    Err(Condition::OutOfRange.error(format!("{value} does not fit {}", type_sql(cast.data_type()))))
 }
 
 /// Finds a DOUBLE that is too large for a FLOAT.

@@ -9,9 +9,10 @@ use std::sync::Arc;
 use arrow::array::{Array as _, ArrayRef, AsArray, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Int64Type, IntervalUnit, TimeUnit};
-use datafusion::common::{ScalarValue, exec_err};
+use datafusion::common::ScalarValue;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF, TypeSignature};
+use rainstorm_core::condition::Condition;
 use rainstorm_core::time::instant_type;
 use rainstorm_core::time::text::per_second;
 
@@ -48,7 +49,7 @@ fn call(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
     if nulls(&bins, rows)? > 0 {
         let given = given.iter().map(|value| nulls(value, rows)).sum::<Result<usize>>()?;
         if given == 0 {
-            return exec_err!("Timestamp out of range");
+            return Err(Condition::TimeOutOfRange.error("timestamp out of range"));
         }
     }
     Ok(bins)
@@ -80,6 +81,6 @@ fn binned(times: &ArrayRef, width: i64) -> Result<ArrayRef> {
     let bins: Int64Array = numbers
         .as_primitive::<Int64Type>()
         .try_unary(|number| number.checked_sub(number.rem_euclid(width)).ok_or(()))
-        .or_else(|()| exec_err!("Timestamp out of range"))?;
+        .map_err(|()| Condition::TimeOutOfRange.error("timestamp out of range"))?;
     Ok(cast(&bins, times.data_type())?)
 }

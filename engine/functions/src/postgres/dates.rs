@@ -10,7 +10,7 @@ use rainstorm_core::postgres::time::{DAY, SECOND};
 use rainstorm_core::time::Zone;
 
 use super::intervals::{HOUR, MINUTE, MONTH_DAYS, interval, parts, unit_named};
-use super::row::{Instant, Local, Numeric, Row, Takes, out_of_range, strict, with_nulls};
+use super::row::{Instant, Local, Numeric, Row, Takes, strict, time_out_of_range, with_nulls};
 use crate::values::dates::instant_of;
 
 /// A microsecond as a fraction of a second, in units of the last place of a [`Numeric`].
@@ -53,7 +53,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             date_of(micros as i64)
                 .ok()
                 .filter(|_| !micros.is_nan())
-                .ok_or_else(|| out_of_range("timestamp"))?;
+                .ok_or_else(|| time_out_of_range("timestamp"))?;
             Ok(Some(Instant(micros as i64)))
         }),
         strict("postgres_make_timestamp", &[Int, Int, Int, Int, Int, Float], make_timestamp),
@@ -96,7 +96,7 @@ fn offset(instant: i64, zone: Zone) -> i64 {
 
 fn date_of(micros: i64) -> Result<NaiveDate> {
     let days = i32::try_from(micros.div_euclid(DAY)).ok();
-    days.and_then(NaiveDate::from_epoch_days).ok_or_else(|| out_of_range("timestamp"))
+    days.and_then(NaiveDate::from_epoch_days).ok_or_else(|| time_out_of_range("timestamp"))
 }
 
 fn whole(number: impl Into<i128>) -> Numeric {
@@ -153,7 +153,7 @@ fn interval_field(row: Row<'_>) -> Result<Option<Numeric>> {
 
 fn difference(row: Row<'_>) -> Result<Option<IntervalMonthDayNano>> {
     let micros =
-        row.micros(0).checked_sub(row.micros(1)).ok_or_else(|| out_of_range("interval"))?;
+        row.micros(0).checked_sub(row.micros(1)).ok_or_else(|| time_out_of_range("interval"))?;
     interval([0, micros / DAY, micros % DAY]).map(Some)
 }
 
@@ -182,7 +182,7 @@ fn make_timestamp(row: Row<'_>) -> Result<Option<Local>> {
     let (hour, minute, second) = (row.int(3), row.int(4), row.float(5));
     let is_time =
         (0..24).contains(&hour) && (0..60).contains(&minute) && (0.0..=60.0).contains(&second);
-    let date = date().filter(|_| is_time).ok_or_else(|| out_of_range("date or time"))?;
+    let date = date().filter(|_| is_time).ok_or_else(|| time_out_of_range("date or time"))?;
     let time = hour * HOUR + minute * MINUTE + (second * SECOND as f64).round() as i64;
     Ok(Some(Local(i64::from(date.to_epoch_days()) * DAY + time)))
 }

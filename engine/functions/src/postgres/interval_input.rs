@@ -10,7 +10,7 @@ use rainstorm_core::semantics::SemanticsVersion;
 
 use super::intervals::{HOUR, MINUTE, MONTH_DAYS, interval, read_leniently, take, unit_named};
 use super::row::Takes::Text;
-use super::row::{invalid_input, strict};
+use super::row::{invalid_time, strict};
 use crate::variant::{Applies, Variant};
 
 /// Months, days and microseconds.
@@ -34,7 +34,7 @@ pub(crate) const VARIANTS: &[Variant] = &[Variant {
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![strict("postgres_interval_v4", &[Text], |row| {
         let text = row.text(0);
-        parse_interval(text).map(Some).ok_or_else(|| invalid_input("interval", text))
+        parse_interval(text).map(Some).ok_or_else(|| invalid_time("interval", text))
     })]
 }
 

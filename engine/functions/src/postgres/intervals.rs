@@ -5,10 +5,11 @@ use std::sync::Arc;
 use arrow::datatypes::IntervalMonthDayNano;
 use datafusion::common::{Result, exec_err};
 use datafusion::logical_expr::ScalarUDF;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::postgres::time::{DAY, SECOND};
 
 use super::row::Takes::{Float, Int, Interval, Text};
-use super::row::{Row, invalid_input, out_of_range, strict};
+use super::row::{Row, invalid_time, strict, time_out_of_range};
 
 pub(super) const MINUTE: i64 = 60 * SECOND;
 pub(crate) const HOUR: i64 = 60 * MINUTE;
@@ -33,7 +34,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
         strict("postgres_interval", &[Text], |row| {
             let text = row.text(0);
-            read_leniently(text).map(Some).ok_or_else(|| invalid_input("interval", text))
+            read_leniently(text).map(Some).ok_or_else(|| invalid_time("interval", text))
         }),
         strict("postgres_make_interval", &[Int, Int, Float], |row| {
             let micros = (row.float(2) * SECOND as f64).round() as i64;
@@ -44,11 +45,11 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         }),
         strict("postgres_interval_times", &[Interval, Float, Float], |row| {
             if row.float(2) == 0.0 {
-                return exec_err!("division by zero");
+                return Err(Condition::DivisionByZero.error("division by zero"));
             }
             let scaled =
                 parts(row.interval(0)).map(|part| part as f64 * row.float(1) / row.float(2));
-            spread(scaled).map_or_else(|| Err(out_of_range("interval")), interval).map(Some)
+            spread(scaled).map_or_else(|| Err(time_out_of_range("interval")), interval).map(Some)
         }),
         strict("postgres_justify", &[Interval, Text], justify),
         strict("postgres_interval_trunc", &[Text, Interval], truncate),
@@ -65,7 +66,7 @@ pub(super) fn interval([months, days, micros]: [i64; 3]) -> Result<IntervalMonth
         let (months, days) = (months.try_into().ok()?, days.try_into().ok()?);
         Some(IntervalMonthDayNano::new(months, days, micros.checked_mul(1000)?))
     };
-    fitting().ok_or_else(|| out_of_range("interval"))
+    fitting().ok_or_else(|| time_out_of_range("interval"))
 }
 
 /// Moves the fraction of the months to the days, and that of the days to the time.

@@ -11,6 +11,7 @@ use arrow::datatypes::{
 use arrow::error::ArrowError;
 use datafusion::common::{Result, exec_datafusion_err, exec_err};
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::condition::Condition;
 
 use super::row::Takes::{Any, Float, Int, Text};
 use super::row::{Numeric, Row, invalid_input, out_of_range, strict};
@@ -33,7 +34,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         }),
         strict("postgres_divide", &[Any, Any], divide),
         strict("postgres_divide_floats", &[Float, Float], |row| match row.float(1) {
-            0.0 => exec_err!("division by zero"),
+            0.0 => Err(Condition::DivisionByZero.error("division by zero")),
             divisor => Ok(Some(row.float(0) / divisor)),
         }),
         strict("postgres_sqrt", &[Float], |row| match row.float(0) {
@@ -55,7 +56,8 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 pub(super) fn numeric(text: &str) -> Result<Numeric> {
     let number = decimal(text, Numeric::PRECISION, Numeric::SCALE);
     number.map(Numeric).ok_or_else(|| {
-        exec_datafusion_err!("{text} does not fit numeric, which has 20 digits before the point")
+        Condition::OutOfRange
+            .error(format!("{text} does not fit numeric, which has 20 digits before the point"))
     })
 }
 
@@ -125,7 +127,7 @@ fn divide(row: Row<'_>) -> Result<Option<Numeric>> {
     };
     let ((dividend, dividend_scale), (divisor, divisor_scale)) = (operand(0)?, operand(1)?);
     if divisor == i256::ZERO {
-        return exec_err!("division by zero");
+        return Err(Condition::DivisionByZero.error("division by zero"));
     }
     let shift = i32::from(Numeric::SCALE) + divisor_scale - dividend_scale;
     let scaled = |number: i256, places: i32| {

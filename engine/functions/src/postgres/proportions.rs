@@ -6,11 +6,12 @@ use arrow::array::AsArray;
 use arrow::datatypes::{Decimal128Type, IntervalMonthDayNano, i256};
 use datafusion::common::{Result, exec_err};
 use datafusion::logical_expr::ScalarUDF;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::postgres::time::{DAY, SECOND};
 
 use super::intervals::{MONTH_DAYS, interval, parts};
 use super::row::Takes::{Any, Float, Int, Interval};
-use super::row::{Row, out_of_range, strict};
+use super::row::{Row, out_of_range, strict, time_out_of_range};
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     vec![
@@ -23,7 +24,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 /// left of the days to the time. As in PostgreSQL, each remainder is rounded to six places.
 fn scale_interval(row: Row<'_>) -> Result<Option<IntervalMonthDayNano>> {
     if row.float(2) == 0.0 {
-        return exec_err!("division by zero");
+        return Err(Condition::DivisionByZero.error("division by zero"));
     }
     let scaled = |part: i64| part as f64 * row.float(1) / row.float(2);
     let six_places = |number: f64| (number * 1e6).round_ties_even() / 1e6;
@@ -34,7 +35,7 @@ fn scale_interval(row: Row<'_>) -> Result<Option<IntervalMonthDayNano>> {
     let days = days.trunc() + more_days.trunc() + (seconds / day_seconds).trunc();
     let micros = (micros + seconds % day_seconds * SECOND as f64).round_ties_even();
     if !micros.is_finite() {
-        return Err(out_of_range("interval"));
+        return Err(time_out_of_range("interval"));
     }
     interval([months as i64, days as i64, micros as i64]).map(Some)
 }

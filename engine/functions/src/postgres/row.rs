@@ -16,6 +16,7 @@ use datafusion::common::{DataFusionError, Result, exec_datafusion_err, exec_err,
 use datafusion::logical_expr::{
     ColumnarValue, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature, Volatility,
 };
+use rainstorm_core::condition::Condition;
 use rainstorm_core::time::{INSTANT_ZONE, Zone, instant_type};
 
 use crate::MAX_LENGTH;
@@ -224,11 +225,24 @@ pub(crate) fn check_size(bytes: usize) -> Result<()> {
 
 /// Returns the error for a text that is no value of a type.
 pub(crate) fn invalid_input(type_name: &str, text: &str) -> DataFusionError {
-    exec_datafusion_err!("invalid input syntax for type {type_name}: '{text:.100}'")
+    Condition::InvalidText.error(invalid_syntax(type_name, text))
+}
+
+/// Returns the error for a text that is no date, time or interval.
+pub(crate) fn invalid_time(type_name: &str, text: &str) -> DataFusionError {
+    Condition::InvalidTime.error(invalid_syntax(type_name, text))
+}
+
+fn invalid_syntax(type_name: &str, text: &str) -> String {
+    format!("invalid input syntax for type {type_name}: '{text:.100}'")
 }
 
 pub(crate) fn out_of_range(type_name: &str) -> DataFusionError {
-    exec_datafusion_err!("the value is out of range for type {type_name}")
+    Condition::OutOfRange.error(format!("the value is out of range for type {type_name}"))
+}
+
+pub(crate) fn time_out_of_range(type_name: &str) -> DataFusionError {
+    Condition::TimeOutOfRange.error(format!("the value is out of range for type {type_name}"))
 }
 
 type Compute = Box<dyn Fn(&[ArrayRef], usize) -> Result<ArrayRef> + Send + Sync>;

@@ -9,6 +9,7 @@ use datafusion::logical_expr::ScalarUDF;
 use datafusion::sql::sqlparser::keywords::{
     ALL_KEYWORDS, ALL_KEYWORDS_INDEX, RESERVED_FOR_COLUMN_ALIAS,
 };
+use rainstorm_core::condition::Condition;
 use rainstorm_core::postgres::uuid::canonical_uuid;
 
 use super::row::Takes::{Bytes, Int, Text, Texts};
@@ -172,7 +173,8 @@ fn pretty_size(bytes: i64) -> String {
 fn enum_position(row: Row<'_>) -> Result<Option<i64>> {
     let (label, name) = (row.text(0), row.text(2));
     let Some(position) = row.texts(1).into_iter().position(|known| known == Some(label)) else {
-        return exec_err!("invalid input value for enum {name}: '{label:.100}'");
+        return Err(Condition::InvalidText
+            .error(format!("invalid input value for enum {name}: '{label:.100}'")));
     };
     Ok(Some(position as i64 + 1))
 }

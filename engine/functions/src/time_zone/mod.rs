@@ -18,6 +18,7 @@ use datafusion::logical_expr::{
     ColumnarValue, Expr, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility, lit,
 };
+use rainstorm_core::condition::Condition;
 use rainstorm_core::time::{Zone, instant_type};
 pub use rainstorm_core::wording::function_names::{
     ADD_IN_ZONE, AS_INSTANT, AT_TIME_ZONE, CAST_IN_ZONE, INSTANT_NEAR, TRY_CAST_IN_ZONE,
@@ -174,5 +175,5 @@ fn numbers(times: &ArrayRef) -> Result<Int64Array, ArrowError> {
 }
 
 fn out_of_range() -> ArrowError {
-    ArrowError::ComputeError("Timestamp out of range".to_owned())
+    Condition::TimeOutOfRange.arrow_error("timestamp out of range")
 }

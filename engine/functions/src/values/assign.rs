@@ -6,8 +6,9 @@ use arrow::array::{ArrayRef, AsArray as _, make_array};
 use arrow::compute::{CastOptions, cast, cast_with_options};
 use arrow::datatypes::{DataType, Int64Type};
 use arrow::error::ArrowError;
-use datafusion::common::{Result, exec_err};
+use datafusion::common::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::condition::Condition;
 use rainstorm_core::postgres::time::EPOCH_DAYS;
 use rainstorm_core::semantics::{Dialect, Semantics, SemanticsVersion};
 use rainstorm_core::sql_type::{Length, SqlType, stored_digits};
@@ -112,7 +113,8 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 pub(crate) fn fitted<'a>(text: &'a str, length: u64, type_name: &str) -> Result<&'a str> {
     let end = text.char_indices().nth(length as usize).map_or(text.len(), |(end, _)| end);
     if text[end..].bytes().any(|byte| byte != b' ') {
-        return exec_err!("the value '{text:.100}' is too long for type {type_name}({length})");
+        return Err(Condition::TooLong
+            .error(format!("the value '{text:.100}' is too long for type {type_name}({length})")));
     }
     Ok(&text[..end])
 }

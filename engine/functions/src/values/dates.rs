@@ -11,7 +11,7 @@ use rainstorm_core::time::Zone;
 
 use crate::postgres::intervals::{HOUR, clock};
 use crate::postgres::row::Takes::Text;
-use crate::postgres::row::{Date, Instant, Local, invalid_input, strict};
+use crate::postgres::row::{Date, Instant, Local, invalid_time, strict};
 
 /// The forms of a date that begin with its whole year.
 const YEAR_FIRST: &[&str] =
@@ -46,7 +46,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             let text = row.text(0);
             time_of_day(text)
                 .map(|micros| Some(Local(micros)))
-                .ok_or_else(|| invalid_input("time", text))
+                .ok_or_else(|| invalid_time("time", text))
         }),
     ]
 }
@@ -85,7 +85,7 @@ impl Written {
 }
 
 fn read(text: &str, type_name: &str) -> Result<Written> {
-    parse(text).ok_or_else(|| invalid_input(type_name, text))
+    parse(text).ok_or_else(|| invalid_time(type_name, text))
 }
 
 /// Returns the microseconds since midnight of a time or a timestamp.

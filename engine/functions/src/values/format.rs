@@ -18,7 +18,7 @@ use rainstorm_core::postgres::number::{without_trailing_zeros, write_float};
 use rainstorm_core::postgres::{array, time};
 use rainstorm_core::time::Zone;
 
-use crate::postgres::row::{Row, out_of_range};
+use crate::postgres::row::{Row, time_out_of_range};
 use crate::udf::SimpleUdf;
 use crate::{floor_cast, intervals_in_days};
 
@@ -188,7 +188,7 @@ fn written<T: ArrowPrimitiveType>(
     let values = cast(values, &T::DATA_TYPE)?;
     let text = |value| {
         let mut text = String::new();
-        write(value, &mut text).map(|()| text).map_err(|_| out_of_range("date"))
+        write(value, &mut text).map(|()| text).map_err(|_| time_out_of_range("date"))
     };
     values.as_primitive::<T>().iter().map(|value| value.map(text).transpose()).collect()
 }

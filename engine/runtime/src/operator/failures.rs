@@ -18,6 +18,7 @@ use datafusion::physical_expr::expressions::{
     BinaryExpr, Column, IsNotNullExpr, IsNullExpr, Literal, NotExpr,
 };
 use rainstorm_core::batch::Batch;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::hash::hash_columns;
 use rainstorm_core::{Error, Result};
 
@@ -206,10 +207,14 @@ impl Failures {
         columns: &[ArrayRef],
     ) -> Error {
         match naming(error, noun, fields, columns) {
-            Error::Compute { context, source } if self.suggests_skipping => Error::compute(
-                context,
-                DataFusionError::Execution(format!("{source}; {SKIP_HINT}")),
-            ),
+            Error::Compute { context, source } if self.suggests_skipping => {
+                let message = format!("{source}; {SKIP_HINT}");
+                let source = match Condition::of(&source.0) {
+                    Some(condition) => condition.error(message),
+                    None => DataFusionError::Execution(message),
+                };
+                Error::compute(context, source)
+            }
             error => error,
         }
     }

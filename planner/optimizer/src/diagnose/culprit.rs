@@ -206,7 +206,7 @@ fn one() -> Expr {
 
 /// Returns whether an error is the expression's own, and not a result of planning it alone.
 fn is_of_expression(error: &SqlError) -> bool {
-    matches!(error.code, SqlErrorCode::Type | SqlErrorCode::Unsupported)
+    matches!(error.code, SqlErrorCode::Type | SqlErrorCode::Constant(_) | SqlErrorCode::Unsupported)
         && !error.message.contains("GROUP BY")
 }
 

@@ -9,8 +9,9 @@ use datafusion::common::Diagnostic;
 use datafusion::error::DataFusionError;
 use rainstorm_binder::check::over_limit::OverLimit;
 use rainstorm_binder::context::QueryContext;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::wording::tidy;
-use rainstorm_parser::error::{SqlError, SqlErrors, ViewError, span_from};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, ViewError, span_from};
 use sqlparser::ast::{Query, Spanned, Visit};
 use sqlparser::tokenizer::Span;
 
@@ -126,6 +127,8 @@ fn collect(error: &DataFusionError, diagnostic: Option<&Diagnostic>, errors: &mu
         }
         other => {
             let Diagnosis { code, message, help, place } = words::describe(other);
+            let condition = Condition::of(other).filter(|_| code == SqlErrorCode::Type);
+            let code = condition.map_or(code, SqlErrorCode::Constant);
             let span = diagnostic.and_then(|diagnostic| diagnostic.span);
             let span = span.filter(|_| place == Place::Expression);
             let span = span.as_ref().map_or_else(Span::empty, span_from);

@@ -21,6 +21,7 @@ use rainstorm_binder::resolve::{
     default_of, parse_constraint, resolve_expression, written_columns,
 };
 use rainstorm_catalog::{Column, TableDefinition, TableKind};
+use rainstorm_core::condition::Condition;
 use rainstorm_core::sql_type::stored_digits;
 use rainstorm_core::time::Zone;
 use rainstorm_core::traverse::Traverse as _;
@@ -399,7 +400,10 @@ fn is_none_of_column(
         let number = text.filter(|_| column.data_type.is_numeric()).map(ToString::to_string);
         let number = number.filter(|text| text.parse::<f64>().is_ok());
         let why = match number {
-            Some(number) => format!("{number} does not fit {}", type_sql(&column.data_type)),
+            Some(number) => {
+                error.code = SqlErrorCode::Constant(Condition::OutOfRange);
+                format!("{number} does not fit {}", type_sql(&column.data_type))
+            }
             None => error.message.clone(),
         };
         error.message = format!("column '{}' of table '{}': {why}", column.name, table.name);

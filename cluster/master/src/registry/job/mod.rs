@@ -14,6 +14,7 @@ use std::sync::{Mutex, MutexGuard};
 use rainstorm_base::log_target::EVENTS;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::{Attempt, Error, ErrorKind, Generation, JobId, Result};
 use rainstorm_formats::notes::InputNotes;
 use rainstorm_jobs::{Failure, JobState, Message, WorkerId, worker_loss};
@@ -96,6 +97,8 @@ struct JobStatus {
     /// Workers that others could not send rows to since the last checkpoint, although they may be
     /// alive.
     cut_off: BTreeSet<WorkerId>,
+    /// The conditions of the failures that workers have reported in this attempt, by their messages.
+    conditions: BTreeMap<String, Condition>,
     /// Whether no worker is available.
     lacks_workers: bool,
     /// Warnings of its commits that the client has not been sent.
@@ -325,6 +328,7 @@ impl Job {
         let mut status = self.status();
         (status.slots, status.counts) = (slots, counts);
         if status.attempt.replace(attempt) != Some(attempt) {
+            status.conditions.clear();
             status.progress.clear();
             status.event_time.by_worker.clear();
             status.tasks.clear();
@@ -384,6 +388,16 @@ impl Job {
         }
         let address = addresses.get(&worker).map(String::as_str);
         Failure { causes, ..worker_loss::tasks_lost(&worker, address) }
+    }
+
+    /// Records the condition of a worker's failure. The released [`Failure`] has no field for it.
+    pub(crate) fn note_condition(&self, message: &str, condition: Condition) {
+        self.status().conditions.insert(message.to_owned(), condition);
+    }
+
+    /// Returns the condition of the failure that has ended the job.
+    pub fn condition_of(&self, failure: &Failure) -> Option<Condition> {
+        self.status().conditions.get(&failure.message).copied()
     }
 
     /// Records the latest progress of a worker.

@@ -44,7 +44,6 @@ struct PendingRead {
 }
 
 /// Why the thread woke up.
-#[expect(clippy::large_enum_variant, reason = "it is returned, and never kept")]
 enum Next {
     Input(Input),
     /// A Raft timeout is due.

@@ -221,7 +221,7 @@ impl BatchStep<'_> {
         let (skipped_rows, notes) = attempt.findings().await;
         drop(attempt);
         send_warnings(&Mutex::new(notes), next.is_ok(), self.quoting, events).await?;
-        next.map_err(|error| error.failure)?;
+        next?;
         finish_rows(skipped_rows, events).await
     }
 

@@ -90,7 +90,7 @@ impl QueryWorkers {
             tracing::warn!(%error, "a query has failed on its workers");
             let is_loss = error.lost.clone().is_some_and(|worker| lost.insert(worker));
             if !is_loss || lost.len() == ATTEMPTS_MAX || self.available(pool, &lost).is_empty() {
-                return if pool.is_default() { Ok(None) } else { Err(error.failure.into()) };
+                return if pool.is_default() { Ok(None) } else { Err(error.into()) };
             }
         }
     }

@@ -94,7 +94,10 @@ impl ScriptRun {
         send(events, Event::Progress(job.progress())).await?;
         match (state, failure) {
             (JobState::Finished, _) => {}
-            (_, Some(failure)) => return Err(failure.into()),
+            (_, Some(failure)) => {
+                let condition = job.condition_of(&failure);
+                return Err(Stop::from(failure).with_condition(condition));
+            }
             (_, None) => return Err(Stop::Cancelled(job.id.clone())),
         }
         if is_durable(&plan) {

@@ -2,6 +2,7 @@
 
 use arrow::error::ArrowError;
 use rainstorm_core::Error;
+use rainstorm_core::condition::Condition;
 use rainstorm_planner::error::SqlErrors;
 use rainstorm_planner::prepared::BoundText;
 use rainstorm_proto::client::Failed;
@@ -38,6 +39,11 @@ impl StatementError {
     #[must_use]
     pub fn with_hint(self, hint: &str) -> Self {
         Self { hint: Some(hint.to_owned()), ..self }
+    }
+
+    #[must_use]
+    pub fn with_condition(self, condition: Option<Condition>) -> Self {
+        Self { reason: condition.map(Reason::Condition), ..self }
     }
 
     /// Converts the leader's report on a statement.

@@ -8,15 +8,29 @@ use arrow::datatypes::DataType;
 use super::sentence::Rewrite::{self, Made, Words};
 use super::sentence::{filled, holes};
 use super::{type_sql, with_sql_types};
+use crate::condition::Condition::{
+    self, InvalidPattern, InvalidText, InvalidTime, OutOfRange, TimeOutOfRange,
+};
 
 /// Returns the translation of a message, if it is known.
 pub(super) fn translate(message: &str) -> Option<String> {
     known(message).map(|(_, said)| said)
 }
 
-/// Returns the index in [`KNOWN`] that a message matches, and the translation.
+/// Returns the condition of a library's message. DataFusion and Arrow report most only as text.
+pub(crate) fn library_condition(message: &str) -> Option<Condition> {
+    BAD_VALUES.get(known(message)?.0).map(|(condition, ..)| *condition)
+}
+
+/// Returns all patterns with their translations. The first match wins.
+pub(super) fn patterns() -> impl Iterator<Item = (&'static str, &'static Rewrite<String>)> {
+    let bad_values = BAD_VALUES.iter().map(|(_, theirs, ours)| (*theirs, ours));
+    bad_values.chain(OTHERS.iter().map(|(theirs, ours)| (*theirs, ours)))
+}
+
+/// Returns the index of the pattern that a message matches, and the translation.
 pub(super) fn known(message: &str) -> Option<(usize, String)> {
-    KNOWN.iter().enumerate().find_map(|(index, (theirs, ours))| {
+    patterns().enumerate().find_map(|(index, (theirs, ours))| {
         let holes = holes(theirs, message)?;
         let said = match ours {
             Words(words) => Some(filled(words, &holes)),
@@ -26,58 +40,108 @@ pub(super) fn known(message: &str) -> Option<(usize, String)> {
     })
 }
 
-/// Message patterns and their translations. The first match wins.
-pub(super) const KNOWN: &[(&str, Rewrite<String>)] = &[
+/// The patterns of messages about bad values, with their conditions and translations.
+const BAD_VALUES: &[(Condition, &str, Rewrite<String>)] = &[
     // Strings are parsed with more digits than the type has.
-    ("Cannot cast string {} to value of Decimal", Words("cannot cast {0r} to DECIMAL")),
-    ("Cannot cast string {} to value of {} type", Words("cannot cast {0r} to {1}")),
-    ("Cannot cast value {} to value of {} type", Words("cannot cast {0r} to {1}")),
-    ("Can't cast value {} to type {}", Words("cannot cast {0r} to {1}")),
-    ("value of {} is out of range {}", Words("cannot cast {0r} to {1}")),
-    ("Casting from {} to {} not supported", Words("cannot cast {0} to {1}")),
-    ("Array overflow on {}", Made(|of| Some(overflow(&of[0].to_uppercase())))),
-    ("Overflow happened on FACTORIAL({})", Words("FACTORIAL({0r}) does not fit BIGINT")),
-    ("Signed integer overflow in {}", Words("{0r} does not fit BIGINT")),
-    ("Arithmetic Overflow in AvgAccumulator", Words("the sum of an AVG has too many digits")),
-    ("rounded value exceeds precision {}:", Words("the rounded value has more than {0r} digits")),
     (
+        InvalidText,
+        "Cannot cast string {} to value of Decimal",
+        Words("cannot cast {0r} to DECIMAL"),
+    ),
+    (
+        InvalidTime,
+        "Cannot cast string {} to value of Date{} type",
+        Words("cannot cast {0r} to DATE"),
+    ),
+    (InvalidText, "Cannot cast string {} to value of {} type", Words("cannot cast {0r} to {1}")),
+    (InvalidText, "Cannot cast value {} to value of {} type", Words("cannot cast {0r} to {1}")),
+    (OutOfRange, "Can't cast value {} to type {}", Words("cannot cast {0r} to {1}")),
+    (OutOfRange, "value of {} is out of range {}", Words("cannot cast {0r} to {1}")),
+    (OutOfRange, "Array overflow on {}", Made(|of| Some(overflow(&of[0].to_uppercase())))),
+    (
+        OutOfRange,
+        "Overflow happened on FACTORIAL({})",
+        Words("FACTORIAL({0r}) does not fit BIGINT"),
+    ),
+    (OutOfRange, "Signed integer overflow in {}", Words("{0r} does not fit BIGINT")),
+    (
+        OutOfRange,
+        "Arithmetic Overflow in AvgAccumulator",
+        Words("the sum of an AVG has too many digits"),
+    ),
+    (
+        OutOfRange,
+        "rounded value exceeds precision {}:",
+        Words("the rounded value has more than {0r} digits"),
+    ),
+    (
+        TimeOutOfRange,
         "to {}: converted value exceeds the representable",
         Words("the value is out of range for {0}"),
     ),
     (
+        OutOfRange,
         "{} is too large to store in a Decimal{} of precision {}. Max",
         Words("{0r} does not fit a DECIMAL of {2r} digits"),
     ),
     (
+        OutOfRange,
         "{} is too small to store in a Decimal{} of precision {}. Min",
         Words("{0r} does not fit a DECIMAL of {2r} digits"),
     ),
-    ("ecimal overflow while applying {}", Words("the result of {0u} has too many digits")),
-    // "Cannot cast to Decimal128(5, 2). Overflowing on 1234.5".
-    ("Cannot cast to {}. Overflowing on {}", Words("cannot cast {1r} to {0}")),
-    ("can't parse the string value {} to decimal", Made(|text| Some(as_decimal(text[0])))),
-    ("Invalid decimal format: {}", Made(|text| Some(as_decimal(text[0])))),
-    ("Cannot parse decimal format: {}", Made(|text| Some(as_decimal(text[0])))),
-    ("parse decimal overflow ({})", Made(|text| Some(as_decimal(text[0])))),
-    ("Cannot convert {} to Decimal", Made(|text| Some(as_decimal(text[0])))),
-    // A syntax tree follows, of which the first word is enough.
-    ("Physical plan does not support logical expression {}", Made(place_of_expression)),
     (
+        OutOfRange,
+        "ecimal overflow while applying {}",
+        Words("the result of {0u} has too many digits"),
+    ),
+    // "Cannot cast to Decimal128(5, 2). Overflowing on 1234.5".
+    (OutOfRange, "Cannot cast to {}. Overflowing on {}", Words("cannot cast {1r} to {0}")),
+    (
+        InvalidText,
+        "can't parse the string value {} to decimal",
+        Made(|text| Some(as_decimal(text[0]))),
+    ),
+    (InvalidText, "Invalid decimal format: {}", Made(|text| Some(as_decimal(text[0])))),
+    (InvalidText, "Cannot parse decimal format: {}", Made(|text| Some(as_decimal(text[0])))),
+    (OutOfRange, "parse decimal overflow ({})", Made(|text| Some(as_decimal(text[0])))),
+    (OutOfRange, "Cannot convert {} to Decimal", Made(|text| Some(as_decimal(text[0])))),
+    (
+        InvalidTime,
         "Error parsing timestamp from {} using format {}: ",
         Words("{0r} does not match the timestamp pattern {1r}"),
     ),
-    ("Error parsing timestamp from {}: ", Words("cannot cast {0r} to TIMESTAMP")),
-    ("Failed to parse '{}' as time", Words("cannot cast '{0r}' to TIME")),
-    ("Error parsing '{}' as time", Words("cannot cast '{0r}' to TIME")),
-    ("Timestamp {} out of range", Words("timestamp out of range")),
-    ("Timestamp out of range", Words("timestamp out of range")),
-    ("arrow_array::types::{}Type {}", Made(time_out_of_range)),
-    ("Date arithmetic overflow", Words("date out of range")),
+    (InvalidTime, "Error parsing timestamp from {}: ", Words("cannot cast {0r} to TIMESTAMP")),
+    (InvalidTime, "Failed to parse '{}' as time", Words("cannot cast '{0r}' to TIME")),
+    (InvalidTime, "Error parsing '{}' as time", Words("cannot cast '{0r}' to TIME")),
+    (TimeOutOfRange, "Timestamp {} out of range", Words("timestamp out of range")),
+    (TimeOutOfRange, "Timestamp out of range", Words("timestamp out of range")),
+    (TimeOutOfRange, "arrow_array::types::{}Type {}", Made(time_out_of_range)),
+    (TimeOutOfRange, "Date arithmetic overflow", Words("date out of range")),
+    (
+        TimeOutOfRange,
+        "Unable to represent {} as {} in a signed 32-bit",
+        Words("an INTERVAL of {0r} is too long"),
+    ),
+    (
+        TimeOutOfRange,
+        "Unable to represent {} in a signed 32-bit",
+        Words("an INTERVAL of {0r} is too long"),
+    ),
+    (
+        InvalidTime,
+        "Invalid input syntax for type interval: \"{}\"",
+        Words("invalid INTERVAL '{0r}'"),
+    ),
+    (InvalidPattern, "regex parse error:{}", Made(regular_expression)),
+    (TimeOutOfRange, "{} value '{}' is out of range", Made(|of| Some(none_of(of[0], of[1])))),
+];
+
+/// The patterns of other messages, with their translations.
+const OTHERS: &[(&str, Rewrite<String>)] = &[
+    ("Casting from {} to {} not supported", Words("cannot cast {0} to {1}")),
+    // A syntax tree follows, of which the first word is enough.
+    ("Physical plan does not support logical expression {}", Made(place_of_expression)),
     ("Invalid timezone \"{}\"", Words("there is no time zone '{0r}'")),
-    ("Unable to represent {} as {} in a signed 32-bit", Words("an INTERVAL of {0r} is too long")),
-    ("Unable to represent {} in a signed 32-bit", Words("an INTERVAL of {0r} is too long")),
-    ("Invalid input syntax for type interval: \"{}\"", Words("invalid INTERVAL '{0r}'")),
-    ("regex parse error:{}", Made(regular_expression)),
     ("CompiledTooBig", Words("the regular expression is too large")),
     ("exceeds size limit", Words("the regular expression is too large")),
     ("byte array offset overflow", Words("a string is too long")),
@@ -118,7 +182,6 @@ pub(super) const KNOWN: &[(&str, Rewrite<String>)] = &[
         "ercentile value must be between 0.0 and 1.0 inclusive, {} is invalid",
         Words("a percentile must be between 0 and 1, not {0r}"),
     ),
-    ("{} value '{}' is out of range", Made(|of| Some(none_of(of[0], of[1])))),
     ("igest using dynamically decided method", Words("the method of DIGEST must be a literal")),
     ("date_part requires non-empty constant", Words("the unit of DATE_PART must be a literal")),
     ("Granularity of `{}` must be non-null", Words("the unit of {0u} must be a literal")),

@@ -6,12 +6,13 @@ use std::collections::BTreeSet;
 use datafusion::error::DataFusionError;
 use datafusion::prelude::{SessionConfig, SessionContext};
 
-use super::{KNOWN, known};
+use super::{known, patterns};
 use crate::wording::{has_jargon, reason, tidy};
 
 /// Statements that DataFusion rejects because of their values, with the expected messages.
 const STATEMENTS: &[(&str, &str)] = &[
     ("SELECT CAST('a' AS INT)", "cannot cast 'a' to INT"),
+    ("SELECT CAST('a' AS DATE)", "cannot cast 'a' to DATE"),
     ("SELECT CAST('a' AS BOOLEAN)", "cannot cast 'a' to BOOLEAN"),
     ("SELECT CAST(300 AS TINYINT)", "cannot cast 300 to TINYINT"),
     ("SELECT CAST(1e300 AS INT)", "cannot cast 1e300 to INT"),
@@ -234,7 +235,7 @@ async fn every_failure_that_is_known_is_told_in_sqls_words() {
             wrong.push(format!("{message}\n  {}", tidy(message)));
         }
     }
-    let never = KNOWN.iter().enumerate().filter(|(index, _)| !hit.contains(index));
+    let never = patterns().enumerate().filter(|(index, _)| !hit.contains(index));
     wrong.extend(never.map(|(_, (theirs, _))| format!("never said: {theirs}")));
     let expected = STATEMENTS.iter().chain(MESSAGES).map(|(_, expected)| *expected);
     wrong.extend(expected.filter(|said| has_jargon(said)).map(|said| format!("foreign: {said}")));

@@ -12,9 +12,10 @@ use arrow::compute::{CastOptions, SortOptions, cast_with_options};
 use arrow::datatypes::{DataType, Float64Type, Int64Type};
 use arrow::row::{RowConverter, SortField};
 use datafusion::common::utils::SingleRowListArrayBuilder;
-use datafusion::common::{ScalarValue, exec_err, internal_err};
+use datafusion::common::{ScalarValue, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::Accumulator;
+use rainstorm_core::condition::Condition;
 
 use crate::aggregate::percentile::Fraction;
 
@@ -77,7 +78,8 @@ impl Counts {
             let (key, change) = (keys.row(row).data(), frequency.max(0) * sign);
             if let Some(count) = self.by_value.get_mut(key) {
                 let Some(changed) = count.checked_add(change) else {
-                    return exec_err!("the sum of the frequencies does not fit BIGINT");
+                    return Err(Condition::OutOfRange
+                        .error("the sum of the frequencies does not fit BIGINT"));
                 };
                 *count = changed;
                 if changed <= 0 {

@@ -7,8 +7,9 @@ use arrow::datatypes::{
     DECIMAL128_MAX_PRECISION, DECIMAL256_MAX_PRECISION, DataType, Decimal128Type, Decimal256Type,
     DecimalType, Int64Type, UInt64Type,
 };
-use datafusion::common::{exec_datafusion_err, internal_err};
+use datafusion::common::internal_err;
 use datafusion::error::{DataFusionError, Result};
+use rainstorm_core::condition::Condition;
 use rainstorm_core::wording::type_sql;
 
 use super::WRAPPING_SUM;
@@ -126,6 +127,6 @@ impl SumResult {
         };
         let sum = W::format_decimal(sum, W::MAX_PRECISION, scale);
         let (name, data_type) = (&self.name, type_sql(&self.data_type));
-        exec_datafusion_err!("{name} is {sum}, which does not fit {data_type}")
+        Condition::OutOfRange.error(format!("{name} is {sum}, which does not fit {data_type}"))
     }
 }

@@ -7,6 +7,7 @@ use arrow::compute::kernels::arity::try_binary;
 use arrow::datatypes::{Decimal128Type, DecimalType, i256};
 use arrow::error::ArrowError;
 use datafusion::logical_expr::Operator;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::wording::type_sql;
 
 use super::decimal_types::Digits;
@@ -126,7 +127,7 @@ impl Kernel {
             let (left, right) = (text(left, self.operands[0]), text(right, self.operands[1]));
             let right = if right.starts_with('-') { format!("({right})") } else { right };
             let (op, result) = (self.op, type_sql(&self.result.data_type()));
-            ArrowError::ComputeError(format!("{left} {op} {right} does not fit {result}"))
+            Condition::OutOfRange.arrow_error(format!("{left} {op} {right} does not fit {result}"))
         })
     }
 }

@@ -20,7 +20,7 @@ use std::sync::Arc;
 
 use arrow::compute::kernels::numeric;
 use arrow::datatypes::{DataType, Field, FieldRef};
-use datafusion::common::{DataFusionError, exec_datafusion_err, internal_err};
+use datafusion::common::{DataFusionError, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::type_coercion::binary::BinaryTypeCoercer;
 use datafusion::logical_expr::{
@@ -28,6 +28,7 @@ use datafusion::logical_expr::{
     Signature, Volatility,
 };
 use datafusion::physical_expr_common::datum::apply;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::wording::{function_names, type_sql};
 
 pub use self::chain::{CHECKED_CHAIN, chain_operators, operators_of_chain};
@@ -124,7 +125,7 @@ impl Arithmetic {
             Self::Negate => format!("-{right}"),
             _ => format!("{left} {} {right}", self.operator()),
         };
-        exec_datafusion_err!("{computed} does not fit {}", type_sql(data_type))
+        Condition::OutOfRange.error(format!("{computed} does not fit {}", type_sql(data_type)))
     }
 }
 

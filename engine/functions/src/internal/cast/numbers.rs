@@ -13,6 +13,7 @@ use arrow::datatypes::{
 };
 use arrow::error::ArrowError;
 use arrow::util::display::array_value_to_string;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::semantics::Dialect;
 use rainstorm_core::wording::type_sql;
 
@@ -49,8 +50,12 @@ pub(super) fn convert(
     }
     let row = (0..values.len()).find(|row| values.is_valid(*row) && converted.is_null(*row));
     let value = array_value_to_string(values, row.unwrap_or_default())?;
-    let value = if values.data_type().is_string() { format!("'{value}'") } else { value };
-    Err(ArrowError::CastError(format!("cannot cast {value} to {}", type_sql(to))))
+    let to = type_sql(to);
+    Err(if values.data_type().is_string() {
+        Condition::InvalidText.arrow_error(format!("cannot cast '{value}' to {to}"))
+    } else {
+        Condition::OutOfRange.arrow_error(format!("cannot cast {value} to {to}"))
+    })
 }
 
 /// Parses strings. Those that are invalid become NULL.

@@ -6,6 +6,7 @@ use arrow::array::{ArrayRef, AsArray, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, TimeUnit};
 use arrow::error::ArrowError;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::wording::type_sql;
 
 use crate::internal::floor_cast::floor_cast;
@@ -42,7 +43,7 @@ pub(super) fn convert(
         match text {
             Some(text) if count.is_none() && !is_try => {
                 let message = format!("cannot cast '{text}' to {}", type_sql(to));
-                Err(ArrowError::ComputeError(message))
+                Err(Condition::InvalidTime.arrow_error(message))
             }
             _ => Ok(count),
         }

@@ -16,6 +16,7 @@ use datafusion::common::{ScalarValue, exec_err, internal_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ColumnarValue, ScalarFunctionArgs, ScalarUDF};
 use rainstorm_core::batch::size::array_bytes;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::memory::generated;
 
 use self::estimate::ESTIMATED;
@@ -114,7 +115,7 @@ fn count(inner: &ScalarUDF, args: ScalarFunctionArgs) -> Result<ColumnarValue> {
         let is_given = |row| given.iter().flatten().all(|nulls| nulls.is_valid(row));
         let nulls = series.logical_nulls();
         if (0..rows).any(|row| nulls.as_ref().is_some_and(|it| it.is_null(row)) && is_given(row)) {
-            return exec_err!("Timestamp out of range");
+            return Err(Condition::TimeOutOfRange.error("timestamp out of range"));
         }
     }
     Ok(ColumnarValue::Array(series))

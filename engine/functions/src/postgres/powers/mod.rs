@@ -12,6 +12,7 @@ use std::sync::Arc;
 use datafusion::common::{Result, exec_err};
 use datafusion::logical_expr::ScalarUDF;
 use num_bigint::{BigInt, Sign};
+use rainstorm_core::condition::Condition;
 use rainstorm_core::postgres::number::{plain_decimal, without_trailing_zeros};
 
 use self::fixed::{Fixed, ten_to};
@@ -120,7 +121,7 @@ fn exp(exponent: &Fixed, least_places: u32) -> Result<Numeric> {
 fn log(base: &Number, number: &Number) -> Result<Numeric> {
     let (dividend, divisor) = (number.ln()?, base.ln()?);
     let Some(quotient) = dividend.divided_by(&divisor) else {
-        return exec_err!("division by zero");
+        return Err(Condition::DivisionByZero.error("division by zero"));
     };
     let magnitude = number.magnitude_of_ln(&dividend) - base.magnitude_of_ln(&divisor);
     rounded(&quotient, magnitude, base.places.max(number.places))

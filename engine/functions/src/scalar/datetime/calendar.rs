@@ -6,8 +6,9 @@ use arrow::array::{Array, ArrayRef, AsArray, Int64Array};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Decimal128Type, Float64Type, Int64Type, TimeUnit};
 use chrono::DateTime;
-use datafusion::common::{ScalarValue, exec_err};
+use datafusion::common::ScalarValue;
 use datafusion::error::Result;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::time::Zone;
 use rainstorm_core::time::calendar::{civil_from_days, days_from_civil};
 
@@ -207,7 +208,9 @@ fn counts(
         let count = count(row, width).and_then(|count| i64::try_from(count).ok());
         let Some(count) = count.filter(|count| is_time(*count, unit)) else {
             let value = ScalarValue::try_from_array(array, row)?;
-            return exec_err!("{value} is out of range for a timestamp");
+            return Err(
+                Condition::TimeOutOfRange.error(format!("{value} is out of range for a timestamp"))
+            );
         };
         Ok(Some(count))
     };

@@ -12,6 +12,7 @@ use arrow::error::ArrowError;
 use datafusion::common::{exec_datafusion_err, exec_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::condition::Condition;
 use rainstorm_core::time::calendar::{civil_from_days, days_from_civil};
 use rainstorm_core::time::nanos_of_unit;
 
@@ -218,7 +219,7 @@ fn round(args: &ScalarFunctionArgs, up: bool) -> Result<ArrayRef> {
         let rounded = if up && floor != time { step.boundary(time, nanos, true)? } else { floor };
         Some(if is_time_of_day { rounded.rem_euclid(DAY / nanos) } else { rounded })
     };
-    let out_of_range = || ArrowError::ComputeError("the rounded time is out of range".to_owned());
+    let out_of_range = || Condition::TimeOutOfRange.arrow_error("the rounded time is out of range");
     let rounded: Int64Array =
         numbers(&times)?.try_unary(|time| rounded(time).ok_or_else(out_of_range))?;
     let mut rounded: ArrayRef = Arc::new(rounded);

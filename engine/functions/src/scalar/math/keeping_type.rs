@@ -9,13 +9,13 @@ use arrow::datatypes::{
     DECIMAL128_MAX_PRECISION, DataType, Decimal128Type, DecimalType, Field, FieldRef, Float64Type,
     Int64Type,
 };
-use arrow::error::ArrowError;
 use datafusion::common::{ScalarValue, internal_err, plan_err};
 use datafusion::error::Result;
 use datafusion::logical_expr::{
     ColumnarValue, ReturnFieldArgs, ScalarFunctionArgs, ScalarUDF, ScalarUDFImpl, Signature,
     Volatility,
 };
+use rainstorm_core::condition::Condition;
 use rainstorm_core::wording::type_sql;
 
 use crate::internal::arithmetic::rounded_quotient;
@@ -101,7 +101,8 @@ impl KeepingType {
             let result = self.operation.of_decimal(number, digits, (numbers.scale(), scale));
             let fits = |it: &i128| Decimal128Type::is_valid_decimal_precision(*it, precision);
             result.filter(fits).ok_or_else(|| {
-                ArrowError::ComputeError(format!("the result does not fit {}", type_sql(&to)))
+                Condition::OutOfRange
+                    .arrow_error(format!("the result does not fit {}", type_sql(&to)))
             })
         })?;
         Ok(Arc::new(results.with_data_type(to)))

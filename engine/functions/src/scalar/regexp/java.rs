@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use datafusion::common::exec_datafusion_err;
 use datafusion::error::{DataFusionError, Result};
+use rainstorm_core::condition::Condition;
 use regex::{CaptureLocations, Match, Regex};
 use regex_syntax::ast::ErrorKind;
 use regex_syntax::ast::parse::Parser;
@@ -31,7 +32,7 @@ pub(super) fn compiled(pattern: &str) -> Result<Compiled> {
 
 /// Returns the regular expression, or an error if the pattern was invalid.
 pub(super) fn valid(compiled: &Compiled) -> Result<&JavaRegex> {
-    (**compiled).as_ref().map_err(|message| exec_datafusion_err!("{message}"))
+    (**compiled).as_ref().map_err(|message| Condition::InvalidPattern.error(message))
 }
 
 fn compile(pattern: &str) -> Result<std::result::Result<JavaRegex, String>> {

@@ -11,9 +11,10 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, ListBuilder, StringViewBuilder};
 use arrow::datatypes::{DataType, Field};
-use datafusion::common::{exec_datafusion_err, exec_err};
+use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::condition::Condition;
 use regex::{CaptureLocations, Regex};
 
 use crate::pattern_cache::PatternCache;
@@ -51,7 +52,8 @@ pub(crate) fn compiled(pattern: &str) -> Result<Rc<Regex>> {
                 let reason = error.to_string();
                 let reason = reason.lines().last().unwrap_or_default();
                 let reason = reason.trim_start_matches("error: ");
-                exec_datafusion_err!("'{pattern}' is not a regular expression: {reason}")
+                Condition::InvalidPattern
+                    .error(format!("'{pattern}' is not a regular expression: {reason}"))
             })
         })
     })

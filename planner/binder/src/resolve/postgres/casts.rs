@@ -1,6 +1,7 @@
 //! Converts values between types: explicitly, implicitly, and for a column.
 
 use arrow::datatypes::Field;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::postgres::array;
 use rainstorm_core::postgres::label::Label;
 use rainstorm_core::postgres::number::plain_decimal;
@@ -49,12 +50,16 @@ impl Resolver<'_> {
         }
         let converted = match (from, string(expr)) {
             (SqlType::Untyped, Some(value)) => self.read_literal(value, to).map_err(|()| {
-                let message = if to.is_float() && value.trim().parse::<f64>().is_ok() {
-                    format!("'{value:.100}' is out of range for type {to}")
+                if to.is_float() && value.trim().parse::<f64>().is_ok() {
+                    let message = format!("'{value:.100}' is out of range for type {to}");
+                    return (SqlErrorCode::Constant(Condition::OutOfRange), message);
+                }
+                let code = if to.leaf().arrow().is_temporal() {
+                    SqlErrorCode::Constant(Condition::InvalidTime)
                 } else {
-                    format!("invalid input syntax for type {to}: '{value:.100}'")
+                    SqlErrorCode::InvalidValue
                 };
-                (SqlErrorCode::InvalidValue, message)
+                (code, format!("invalid input syntax for type {to}: '{value:.100}'"))
             }),
             _ => self.converted(taken(expr), from, to).map_err(|it| (SqlErrorCode::Type, it)),
         };

@@ -5,6 +5,7 @@ mod computed;
 use std::cell::RefCell;
 use std::collections::BTreeSet;
 
+use rainstorm_core::condition::Condition;
 use rainstorm_core::wording::sentence::Rewrite::{self, Made, Words};
 use rainstorm_core::wording::sentence::{filled, holes};
 use rainstorm_parser::error::SqlErrorCode::{self, Ambiguous, Type, Unsupported};
@@ -54,7 +55,13 @@ const IN_FROM: &str = "compute it in a subquery in FROM";
 
 /// All translations. The first match wins, so specific entries come before general ones.
 const TRANSLATIONS: &[Translation] = &[
-    reworded(Type, "nsupported SQL type {}", "there is no type '{0r}'", "", Expression),
+    reworded(
+        SqlErrorCode::Constant(Condition::UnknownType),
+        "nsupported SQL type {}",
+        "there is no type '{0r}'",
+        "",
+        Expression,
+    ),
     reworded(
         Type,
         "Source table contains {} columns but only {} names given as column alias",

@@ -14,6 +14,7 @@ use object_store::{ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::format::Format;
 use rainstorm_base::sync::lock;
 use rainstorm_catalog::SequenceOptions;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::storage::Storage;
 use rainstorm_core::{Error, Result};
 use rainstorm_planner::pg_catalog::SequenceFile;
@@ -252,6 +253,7 @@ fn exhausted(sequence: &SequenceFile) -> Stop {
         sql_state::OUT_OF_RANGE,
         format!("sequence '{}' has reached its {end} value", sequence.name),
     )
+    .with_condition(Some(Condition::SequenceExhausted))
 }
 
 #[cfg(test)]

@@ -1,0 +1,144 @@
+//! The conditions by which programs tell errors apart, with PostgreSQL's names and SQLSTATEs.
+//!
+//! An error gets its condition where it arises, and keeps it on the way to the client.
+
+use arrow::error::ArrowError;
+use datafusion::error::DataFusionError;
+
+use crate::Error;
+use crate::wording::library_condition;
+
+/// What has gone wrong, more precisely than an [`ErrorKind`](crate::ErrorKind) says.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum Condition {
+    /// A divisor is zero.
+    DivisionByZero,
+    /// A string is longer than its type allows.
+    TooLong,
+    /// A number does not fit its type.
+    OutOfRange,
+    /// A date, a time or an interval does not fit its type.
+    TimeOutOfRange,
+    /// A text is not a value of its type.
+    InvalidText,
+    /// A text is not a date, a time or an interval.
+    InvalidTime,
+    /// A pattern is not a regular expression.
+    InvalidPattern,
+    /// A sequence has no further value.
+    SequenceExhausted,
+    /// A type does not exist.
+    UnknownType,
+    /// A memory limit is reached.
+    OutOfMemory,
+}
+
+/// Each condition with its name and its SQLSTATE.
+const CONDITIONS: [(Condition, &str, &str); 10] = [
+    (Condition::DivisionByZero, "division_by_zero", "22012"),
+    (Condition::TooLong, "string_data_right_truncation", "22001"),
+    (Condition::OutOfRange, "numeric_value_out_of_range", "22003"),
+    (Condition::TimeOutOfRange, "datetime_field_overflow", "22008"),
+    (Condition::InvalidText, "invalid_text_representation", "22P02"),
+    (Condition::InvalidTime, "invalid_datetime_format", "22007"),
+    (Condition::InvalidPattern, "invalid_regular_expression", "2201B"),
+    (Condition::SequenceExhausted, "sequence_generator_limit_exceeded", "2200H"),
+    (Condition::UnknownType, "undefined_object", "42704"),
+    (Condition::OutOfMemory, "out_of_memory", "53200"),
+];
+
+/// A message with its condition, which passes through DataFusion and Arrow unchanged.
+#[derive(Debug, thiserror::Error)]
+#[error("{message}")]
+pub(crate) struct Conditioned {
+    condition: Condition,
+    message: String,
+}
+
+impl Condition {
+    /// Returns the name by which nodes exchange it.
+    #[must_use]
+    pub fn name(self) -> &'static str {
+        CONDITIONS[self as usize].1
+    }
+
+    /// Returns its SQLSTATE.
+    #[must_use]
+    pub fn sql_state(self) -> &'static str {
+        CONDITIONS[self as usize].2
+    }
+
+    /// Returns the condition with this name, unless only a later release knows it.
+    #[must_use]
+    pub fn named(name: &str) -> Option<Self> {
+        CONDITIONS.iter().find(|known| known.1 == name).map(|known| known.0)
+    }
+
+    /// Returns the error of a function that has met this condition.
+    pub fn error(self, message: impl Into<String>) -> DataFusionError {
+        DataFusionError::External(Box::new(Conditioned {
+            condition: self,
+            message: message.into(),
+        }))
+    }
+
+    /// Returns the error of a kernel that has met this condition.
+    pub fn arrow_error(self, message: impl Into<String>) -> ArrowError {
+        ArrowError::ExternalError(Box::new(self.error(message)))
+    }
+
+    /// Returns the condition of an expression's error.
+    #[must_use]
+    pub fn of(error: &DataFusionError) -> Option<Self> {
+        match error.find_root() {
+            DataFusionError::External(inner) => match inner.downcast_ref::<Conditioned>() {
+                Some(own) => Some(own.condition),
+                None => match inner.downcast_ref::<Error>() {
+                    Some(own) => own.condition(),
+                    None => library_condition(&inner.to_string()),
+                },
+            },
+            DataFusionError::ResourcesExhausted(_) => Some(Self::OutOfMemory),
+            DataFusionError::ArrowError(error, _) => match **error {
+                ArrowError::DivideByZero => Some(Self::DivisionByZero),
+                ArrowError::ArithmeticOverflow(_) => Some(Self::OutOfRange),
+                _ => library_condition(&error.to_string()),
+            },
+            other => library_condition(&other.message()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_condition_has_its_own_name() {
+        for (condition, name, _) in CONDITIONS {
+            assert_eq!((condition.name(), Condition::named(name)), (name, Some(condition)));
+        }
+    }
+
+    #[test]
+    fn a_condition_survives_wrapping_whatever_the_message_says() {
+        let error = Condition::TooLong.arrow_error("the value 'division by zero' is too long");
+        let error = Error::compute("compute f(x)", DataFusionError::from(error).context("a plan"));
+        assert_eq!(error.causes(), ["the value 'division by zero' is too long"]);
+        assert_eq!(Condition::of(&error.into()), Some(Condition::TooLong));
+        assert_eq!(Condition::of(&DataFusionError::Execution("division by zero".into())), None);
+    }
+
+    #[test]
+    fn errors_of_arrow_get_their_conditions() {
+        let of_cast = |message: &str| Condition::of(&ArrowError::CastError(message.into()).into());
+        let conditions = [
+            of_cast("Cannot cast string 'x' to value of Int32 type"),
+            of_cast("Cannot cast string 'x' to value of Date32 type"),
+            of_cast("Can't cast value 300 to type Int8"),
+        ];
+        let expected = [Condition::InvalidText, Condition::InvalidTime, Condition::OutOfRange];
+        assert_eq!(conditions, expected.map(Some));
+    }
+}
