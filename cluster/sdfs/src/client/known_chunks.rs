@@ -1,7 +1,7 @@
 //! Lets a node read ranges of one version of a file without asking the leader for each.
 //!
 //! The bytes of a version never change, so its chunks can be remembered. They are not pinned: if they are
-//! gone, the leader is asked again. Only a reader that verifies its own ranges reads in this way.
+//! gone, the leader is asked again. Only a reader that names the version reads in this way.
 
 use std::collections::BTreeMap;
 use std::num::NonZero;
@@ -12,6 +12,7 @@ use futures::stream::{self, StreamExt as _};
 use lru::LruCache;
 use object_store::path::Path;
 use object_store::{Attributes, GetOptions, GetRange, GetResult, GetResultPayload, ObjectMeta};
+use rainstorm_base::disk::VerifiedByReader;
 use rainstorm_base::sync::lock;
 use rainstorm_proto::files::Lent;
 
@@ -67,7 +68,10 @@ impl KnownChunks {
             }
             (file.meta.clone(), file.attributes.clone(), file.place_of(&range)?)
         };
-        let bytes = self.chunks.get_unverified(id, part).await.ok()?;
+        let bytes = match options.extensions.get::<VerifiedByReader>() {
+            Some(_) => self.chunks.get_unverified(id, part).await.ok()?,
+            None => self.chunks.get(id).await.ok()?.slice(part),
+        };
         let payload = GetResultPayload::Stream(stream::iter([Ok(bytes)]).boxed());
         Some(GetResult { payload, meta, range, attributes })
     }

@@ -276,7 +276,7 @@ impl ObjectStore for RemoteStore {
             return Ok(GetResult { payload, range: 0..info.size, meta, attributes });
         }
         let is_verified = options.extensions.get::<VerifiedByReader>().is_some();
-        let known = self.known_chunks.clone().filter(|_| is_verified);
+        let known = self.known_chunks.clone().filter(|_| is_verified || options.if_match.is_some());
         if let Some(known) = &known
             && let Some(found) = known.read(location, &options).await
         {

@@ -46,12 +46,19 @@ fn five_chunks() -> Bytes {
 
 #[tokio::test]
 async fn a_node_reads_ranges_of_a_known_version_without_the_leader() {
+    read_a_known_version(true).await;
+    read_a_known_version(false).await;
+}
+
+async fn read_a_known_version(is_verified_by_reader: bool) {
     let (fs, store) = start(&SimulatedDisk::default()).await;
     let (store, path) = (store.fetching(fs.chunks()), Path::from("run"));
     let read = async |range: std::ops::Range<usize>, etag: &Option<String>| {
         let range = Some((range.start as u64..range.end as u64).into());
         let mut options = GetOptions { range, if_match: etag.clone(), ..GetOptions::default() };
-        options.extensions.insert(VerifiedByReader);
+        if is_verified_by_reader {
+            options.extensions.insert(VerifiedByReader);
+        }
         store.get_opts(&path, options).await?.bytes().await
     };
     let (old, new) = (content(1, 3 * CHUNK_BYTES), content(2, 3 * CHUNK_BYTES));

@@ -7,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use futures::FutureExt;
 use futures::future::BoxFuture;
-use object_store::{ObjectMeta, ObjectStore, ObjectStoreExt};
+use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
 use parquet::arrow::arrow_reader::ArrowReaderOptions;
 use parquet::arrow::async_reader::AsyncFileReader;
 use parquet::errors::{ParquetError, Result};
@@ -83,11 +83,41 @@ async fn fetched(
     file: &ObjectMeta,
     ranges: &Request,
 ) -> Result<Vec<Bytes>> {
+    let replaced = || ParquetError::External("it was replaced while it was read".into());
+    // A weak etag matches no condition.
+    let if_match = file.e_tag.clone().filter(|etag| !etag.starts_with("W/"));
+    if let Some(span) = dense_span(ranges).filter(|_| if_match.is_some()) {
+        let options =
+            GetOptions { if_match, range: Some(span.clone().into()), ..GetOptions::default() };
+        let bytes = match store.get_opts(&file.location, options).await {
+            Ok(found) if found.meta.e_tag == file.e_tag => found.bytes().await?,
+            Ok(_) | Err(object_store::Error::Precondition { .. }) => return Err(replaced()),
+            Err(error) => return Err(error.into()),
+        };
+        if bytes.len() as u64 != span.end - span.start {
+            return Err(ParquetError::EOF("a column ends beyond the end of the file".to_owned()));
+        }
+        let offset = |at: u64| (at - span.start) as usize;
+        return Ok(ranges
+            .iter()
+            .map(|range| bytes.slice(offset(range.start)..offset(range.end)))
+            .collect());
+    }
     let bytes = store.get_ranges(&file.location, ranges).await;
     if file.e_tag.is_some() && store.head(&file.location).await?.e_tag != file.e_tag {
-        return Err(ParquetError::External("it was replaced while it was read".into()));
+        return Err(replaced());
     }
     Ok(bytes?)
+}
+
+/// Returns the range that covers all ranges, if they fill at least two thirds of it. One conditional
+/// request then replaces the reads and the check of the file's version.
+fn dense_span(ranges: &Request) -> Option<Range<u64>> {
+    let start = ranges.iter().map(|range| range.start).min()?;
+    let end = ranges.iter().map(|range| range.end).max()?;
+    let mut lengths = ranges.iter().map(|range| range.end.checked_sub(range.start));
+    let wanted = lengths.try_fold(0_u64, |sum, length| sum.checked_add(length?))?;
+    (start < end && end - start <= wanted.saturating_add(wanted / 2)).then_some(start..end)
 }
 
 impl AsyncFileReader for ParquetBytes {
