@@ -146,7 +146,7 @@ mod tests {
         let expected = expected
             .map(|values| values.iter().map(ToString::to_string).collect::<Vec<_>>())
             .map_err(ToOwned::to_owned);
-        assert_eq!(found, expected);
+        assert_eq!(found.map_err(|error| reason(&error)), expected);
     }
 
     fn decimals(values: Vec<i128>, precision: u8, scale: i8) -> Decimal128Array {
