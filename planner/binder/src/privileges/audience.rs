@@ -50,12 +50,19 @@ impl Audience {
                 user.sees(Namespace::Relation, name) && user.sees(Namespace::Schema, name);
             !(is_seen || statement.to_lowercase().contains(&short_name.to_lowercase()))
         };
-        let hidden = message.split('\'').filter(|part| is_hidden(part));
+        // A hidden table may have the user's name.
+        let own = format!("user '{}'", user.name());
+        let parts = || message.split(&own);
+        let quoted = parts().flat_map(|part| part.split('\''));
+        let hidden: Vec<&str> = quoted.filter(|name| is_hidden(name)).collect();
         // A hint may repeat a name without its quotes.
-        hidden.fold(message.to_owned(), |text, name| {
-            let text = text.replace(&format!("'{name}'"), &format!("'{MASK}'"));
-            text.replace(&format!(" {name} "), &format!(" {MASK} "))
-        })
+        let mask = |part: &str| {
+            hidden.iter().fold(part.to_owned(), |text, name| {
+                let text = text.replace(&format!("'{name}'"), &format!("'{MASK}'"));
+                text.replace(&format!(" {name} "), &format!(" {MASK} "))
+            })
+        };
+        parts().map(mask).collect::<Vec<_>>().join(&own)
     }
 }
 
