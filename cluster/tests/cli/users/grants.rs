@@ -132,6 +132,7 @@ async fn a_view_reads_with_the_rights_of_its_owner() {
     rows(&ada, "REVOKE SELECT ON payroll FROM nan").await;
     denied(&ned, "user 'nan' has no SELECT privilege on '******'", &queries).await;
     rows(&ada, "DROP USER nan").await;
+    rows(&ada, "CREATE TABLE ned (n INT)").await;
     denied(&ned, "user 'ned' has no SELECT privilege on '******'", &queries).await;
     rows(&ada, "ALTER VIEW nan.v OWNER TO wes").await;
     assert_eq!(rows(&ned, queries[0]).await, ["7"]);

@@ -50,19 +50,16 @@ impl Audience {
                 user.sees(Namespace::Relation, name) && user.sees(Namespace::Schema, name);
             !(is_seen || statement.to_lowercase().contains(&short_name.to_lowercase()))
         };
-        // A hidden table may have the user's name.
-        let own = format!("user '{}'", user.name());
-        let parts = || message.split(&own);
-        let quoted = parts().flat_map(|part| part.split('\''));
-        let hidden: Vec<&str> = quoted.filter(|name| is_hidden(name)).collect();
+        // A user or a role may have the name of a hidden table.
+        let names_user = |before: &str| before.ends_with("user ") || before.ends_with("role ");
+        let parts = message.split('\'');
+        let parts = std::iter::once("").chain(parts.clone()).zip(parts);
+        let hidden = parts.filter(|(before, part)| !names_user(before) && is_hidden(part));
         // A hint may repeat a name without its quotes.
-        let mask = |part: &str| {
-            hidden.iter().fold(part.to_owned(), |text, name| {
-                let text = text.replace(&format!("'{name}'"), &format!("'{MASK}'"));
-                text.replace(&format!(" {name} "), &format!(" {MASK} "))
-            })
-        };
-        parts().map(mask).collect::<Vec<_>>().join(&own)
+        hidden.fold(message.to_owned(), |text, (_, name)| {
+            let text = text.replace(&format!("'{name}'"), &format!("'{MASK}'"));
+            text.replace(&format!(" {name} "), &format!(" {MASK} "))
+        })
     }
 }
 
