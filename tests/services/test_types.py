@@ -192,6 +192,21 @@ def test_a_plain_numeric_is_rounded_with_one_warning(postgres, pg):
     assert "2 values truncated or rounded" in str(pg.sql("VERIFY SOURCE shop"))
 
 
+@pytest.mark.parametrize("guarantee", ["at-least-once", "exactly-once"])
+def test_a_sink_does_not_round_to_the_former_type_of_its_target(postgres, pg, guarantee):
+    postgres.sql("CREATE TABLE copied (id int PRIMARY KEY, fee numeric(4, 2), at timestamp(0))")
+    pg.sql("CREATE TABLE t (id int PRIMARY KEY, fee numeric(12, 4), at timestamp)")
+    pg.sql("INSERT INTO t VALUES (1, 1.25, NULL)")
+    target = postgres.jdbc("copied").removesuffix(")")
+    pg.sql(f"CREATE SINK s FROM t {target}, 'sink.delivery-guarantee' = '{guarantee}')")
+    wait_until("the sink has written", lambda: postgres.sql("SELECT * FROM copied"))
+    postgres.sql("ALTER TABLE copied ALTER fee TYPE numeric(14, 4), ALTER at TYPE timestamp")
+    pg.sql("INSERT INTO t VALUES (2, 1000.0049, '2026-01-01 00:00:00.5')")
+    added = "SELECT fee::text, at::text FROM copied WHERE id = 2"
+    wait_until("the sink has written again", lambda: postgres.sql(added))
+    assert postgres.sql(added) == [("1000.0049", "2026-01-01 00:00:00.5")]
+
+
 @pytest.mark.parametrize("dialect", ["postgres", "default"])
 def test_a_sink_writes_intervals_and_microseconds(postgres, pg, dialect):
     columns = "(id int PRIMARY KEY, i interval, at time)"

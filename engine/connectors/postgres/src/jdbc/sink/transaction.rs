@@ -13,14 +13,17 @@ use tokio_postgres::types::Type;
 
 use super::record::{self, Layout};
 use super::statements::Statements;
-use crate::catalog::RemoteTable;
+use crate::catalog::{RemoteColumn, RemoteTable};
 use crate::connection::Connection;
 use crate::error::of_client;
 use crate::jdbc::database::Database;
 use crate::jdbc::options::JdbcTable;
 
-/// Whether row security applies to table `$1`, and whether this session has the temporary table `$2`.
-const SESSION: &str = "SELECT row_security_active($1), to_regclass($2) IS NOT NULL";
+/// Whether row security applies to table `$1`, whether this session has the temporary table `$2`, and
+/// the table's [`signature`].
+const SESSION: &str = "SELECT row_security_active(to_regclass($1)), to_regclass($2) IS NOT NULL, \
+    (SELECT string_agg(concat_ws(' ', attrelid, attname, atttypid, atttypmod), ',' ORDER BY attnum) \
+    FROM pg_attribute WHERE attrelid = to_regclass($1) AND attnum > 0 AND NOT attisdropped)";
 /// The server refuses this if the session has already used temporary tables with another size.
 const MORE_BUFFERS: &str = "SAVEPOINT buffers; SET LOCAL temp_buffers = '32MB'; RELEASE buffers";
 
@@ -28,6 +31,8 @@ const MORE_BUFFERS: &str = "SAVEPOINT buffers; SET LOCAL temp_buffers = '32MB'; 
 pub(super) struct Transactions {
     pub(super) connection: Connection,
     database: Database,
+    /// The parts of the table's name, as declared.
+    name: Vec<String>,
     table: RemoteTable,
     /// The statements for the layout of the latest record.
     statements: Option<Arc<Statements>>,
@@ -46,6 +51,22 @@ enum Destination {
     TemporaryTable,
 }
 
+/// The answer to [`SESSION`].
+struct SessionState {
+    has_row_security: bool,
+    has_changes_table: bool,
+    /// `None` if there is no such table.
+    signature: Option<String>,
+}
+
+/// Returns a text that changes with the identity of a table, and with the names and types of its columns.
+fn signature(table: &RemoteTable) -> String {
+    let of_column = |column: &RemoteColumn| {
+        format!("{} {} {} {}", table.oid, column.name, column.type_id.0, column.type_id.1)
+    };
+    table.columns.iter().map(of_column).collect::<Vec<_>>().join(",")
+}
+
 impl Transactions {
     pub(super) async fn open(connection: Connection, jdbc: &JdbcTable) -> Result<Self> {
         jdbc.database.begin_writing(&connection).await?;
@@ -54,6 +75,7 @@ impl Transactions {
         Ok(Self {
             connection,
             database: jdbc.database.clone(),
+            name: jdbc.name.clone(),
             table,
             statements: None,
             is_open: false,
@@ -84,9 +106,14 @@ impl Transactions {
 
     async fn copy(&mut self, layout: &Layout, lines: &[&[u8]]) -> Result<()> {
         self.begin().await?;
-        let statements = self.statements_for(layout).await?;
-        if self.destination.is_none() {
-            self.destination = Some(self.prepare_destination(&statements).await?);
+        let mut statements = self.statements_for(layout).await?;
+        while self.destination.is_none() {
+            self.destination = self.prepare_destination(&statements).await?;
+            if self.destination.is_none() {
+                self.table = RemoteTable::find(&self.connection, &self.name).await?;
+                self.statements = None;
+                statements = self.statements_for(layout).await?;
+            }
         }
         let statement = match self.destination {
             Some(Destination::Table) => &statements.copy_directly,
@@ -119,22 +146,45 @@ impl Transactions {
         Ok(Arc::clone(self.statements.insert(Arc::new(statements))))
     }
 
-    /// Chooses where rows are copied to. Each transaction asks, because a pooler may have given it
-    /// another session, and row security may have been turned on.
-    async fn prepare_destination(&self, statements: &Statements) -> Result<Destination> {
-        let values = [(&self.table.oid as _, Type::OID), (&statements.changes as _, Type::TEXT)];
-        let row = self.connection.query_typed_one(SESSION, &values).await.map_err(of_client)?;
-        let (has_row_security, exists): (bool, bool) = (row.get(0), row.get(1));
-        if statements.layout.key.is_empty() && !has_row_security {
-            return Ok(Destination::Table);
+    /// Chooses where rows are copied to, unless the table or its columns have changed. Each transaction
+    /// asks, because a pooler may have given it another session, and row security may have been turned on.
+    async fn prepare_destination(&self, statements: &Statements) -> Result<Option<Destination>> {
+        let has_key = !statements.layout.key.is_empty();
+        let mut session = self.session(statements, has_key).await?;
+        if !has_key && session.has_row_security {
+            session = self.session(statements, true).await?;
         }
-        if !exists {
+        if session.signature != Some(signature(&self.table)) {
+            return Ok(None);
+        }
+        if !has_key && !session.has_row_security {
+            return Ok(Some(Destination::Table));
+        }
+        if !session.has_changes_table {
             if self.connection.run(MORE_BUFFERS).await.is_err() {
                 self.connection.run("ROLLBACK TO buffers; RELEASE buffers").await?;
             }
             self.connection.run(&statements.create_changes).await?;
         }
-        Ok(Destination::TemporaryTable)
+        Ok(Some(Destination::TemporaryTable))
+    }
+
+    /// Asks for the state of the session. With `locks`, the table then keeps its types until the
+    /// transaction ends, so that the temporary table rounds no value to a former type.
+    async fn session(&self, statements: &Statements, locks: bool) -> Result<SessionState> {
+        let name = &self.table.name;
+        let query = if locks {
+            format!("{SESSION} WHERE NOT EXISTS (SELECT FROM {name} WHERE false)")
+        } else {
+            SESSION.to_owned()
+        };
+        let values = [(name as _, Type::TEXT), (&statements.changes as _, Type::TEXT)];
+        let row = self.connection.query_typed_one(&query, &values).await.map_err(of_client)?;
+        Ok(SessionState {
+            has_row_security: row.get::<_, Option<bool>>(0) == Some(true),
+            has_changes_table: row.get(1),
+            signature: row.get(2),
+        })
     }
 
     pub(super) async fn begin(&mut self) -> Result<()> {
