@@ -153,3 +153,21 @@ async fn table_locks_deadlock_with_row_locks_and_end_at_a_savepoint() {
     first.rows("ROLLBACK TO s; LOCK log; ROLLBACK TO s").await;
     server.raw().await.rows("BEGIN; LOCK log NOWAIT").await;
 }
+
+#[tokio::test]
+async fn sessions_that_queue_for_a_row_with_a_unique_value_do_not_deadlock() {
+    const ADD: &str = "UPDATE wallets SET coins = coins + 1 WHERE id = 1";
+    let (server, mut first, mut second) = bank().await;
+    let mut third = server.raw().await;
+    first.rows("CREATE TABLE wallets (id int PRIMARY KEY, label text UNIQUE, coins int)").await;
+    first.rows("INSERT INTO wallets VALUES (1, 'main', 0)").await;
+    first.rows(&format!("BEGIN; {ADD}")).await;
+    second.rows("BEGIN").await;
+    start_waiting(&mut second, "SELECT coins FROM wallets WHERE id = 1 FOR UPDATE").await;
+    start_waiting(&mut third, ADD).await;
+    first.rows("COMMIT").await;
+    assert_eq!(second.replies().await.last().map(String::as_str), Some("ready T"));
+    second.rows(&format!("{ADD}; COMMIT")).await;
+    assert_eq!(third.replies().await, ["UPDATE 1", "ready I"]);
+    assert_eq!(first.rows("SELECT coins FROM wallets").await, ["3"]);
+}

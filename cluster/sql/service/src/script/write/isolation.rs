@@ -78,10 +78,10 @@ impl Writer {
         for (parts, is_new) in [(removed, false), (if is_free { &[] } else { added }, true)] {
             let mut batches = chunks(table, parts, &self.queries.context);
             while let Some(rows) = batches.try_next().await? {
-                let mut claimed = self.unique_hashes(&rows)?;
-                if !is_new || !table.key.is_empty() {
-                    claimed.extend(self.row_hashes(&rows)?);
-                }
+                // Keys come first, so that all sessions that want one row wait for the same lock.
+                let has_identity = !is_new || !table.key.is_empty();
+                let mut claimed = if has_identity { self.row_hashes(&rows)? } else { Vec::new() };
+                claimed.extend(self.unique_hashes(&rows)?);
                 if let Some(row) = self.locks.claim(id, &claimed, keeps) {
                     return Ok(Some(row));
                 }
