@@ -250,6 +250,8 @@ pub(crate) fn drop(session: &mut Session, drop: &Drop) -> Result<String, SqlErro
     if !drop.temporary {
         layers.push(&mut session.catalog);
     }
+    // An exact match comes before one in another case.
+    layers.sort_by_key(|layer| layer.exact_relation(name).is_none());
     if layers.into_iter().any(|layer| drop_from(layer, drop.kind, name)) {
         return Ok(format!("{kind} {name} dropped"));
     }

@@ -151,6 +151,9 @@ impl ScriptPlanner<'_> {
     ) -> Result<(), SqlErrors> {
         let (statement, holder) = (&parsed.statement, self.holder());
         let _reading = self.authorize(holder.as_ref(), statement)?;
+        if self.skips_other_case(statement)? {
+            return Ok(());
+        }
         let _blind = access::reads_no_rows(statement).then(privileges::unrestricted);
         // The first UPDATE of a table may redefine the views of others, who keep them.
         if matches!(statement, Statement::Query(_) | Statement::Insert(_))

@@ -16,6 +16,7 @@ use rainstorm_parser::syntax::{IndexClause, IndexCommand};
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
+use super::letter_case::differs_only_in_case;
 use crate::define::indexes::rename_index;
 use crate::define::indexes::{indexes_of, new_index};
 use crate::{define, show};
@@ -40,6 +41,7 @@ impl ScriptPlanner<'_> {
         let table = self.indexable(relation)?;
         let index = match new_index(&self.session, &table, clause) {
             Err(error) if clause.if_not_exists && error.code == SqlErrorCode::Exists => {
+                self.check_same_case(clause.name.as_ref())?;
                 return Ok(error.message);
             }
             index => index?,
@@ -199,16 +201,34 @@ impl ScriptPlanner<'_> {
         Err(unsupported(name.span, message).with_help(help).into())
     }
 
+    /// Refuses a new index whose name is taken only in another case, in the dialect `postgres`.
+    fn check_same_case(&self, name: Option<&Ident>) -> Result<(), SqlError> {
+        let Some(name) = name.filter(|_| self.session.settings.is_postgres()) else {
+            return Ok(());
+        };
+        let short = self.session.catalog.split(&name.value).1;
+        let known = self.own_indexes().map(|(_, index)| index.name);
+        let similar: Vec<_> = known.filter(|known| known.eq_ignore_ascii_case(short)).collect();
+        match similar.first() {
+            Some(known) if similar.iter().all(|known| known != short) => {
+                Err(differs_only_in_case(name, known))
+            }
+            _ => Ok(()),
+        }
+    }
+
     fn drop_index(&mut self, name: &Ident, if_exists: bool) -> Result<String, SqlErrors> {
         let all: Vec<_> = self.own_indexes().collect();
         let (named, short) = self.session.catalog.split(&name.value);
         let schemas =
             if short == name.value { self.search_path().schemas().to_vec() } else { vec![named] };
+        let ignores_case = !self.session.settings.is_postgres();
+        let is_named =
+            |known: &str| known == short || ignores_case && known.eq_ignore_ascii_case(short);
         let found = schemas.iter().find_map(|schema| {
             let is_there =
                 |table: &TableDefinition| table.temporary || self.schema_of(table) == *schema;
-            all.iter()
-                .find(|(table, index)| index.name.eq_ignore_ascii_case(short) && is_there(table))
+            all.iter().find(|(table, index)| is_named(&index.name) && is_there(table))
         });
         let Some((table, dropped)) = found else {
             if if_exists {

@@ -14,6 +14,7 @@ mod identities;
 mod indexes;
 mod inputs;
 mod jobs;
+mod letter_case;
 mod listings;
 mod materialized;
 mod migrations;

@@ -62,7 +62,7 @@ impl Migration<'_> {
 
     /// As in PostgreSQL, the indexes and constraints of the column go with it. The other dialects need CASCADE.
     pub(super) fn drop_column(&mut self, name: &Ident, cascades: bool) -> Result<(), SqlErrors> {
-        let column = self.column(name)?;
+        let column = self.exact_column(name)?;
         if cascades || self.session.settings.is_postgres() {
             if self.table.primary_key.contains(&column) {
                 self.drop_constraint(&self.table.key_name())?;

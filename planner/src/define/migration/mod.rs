@@ -86,12 +86,16 @@ impl<'a> Migration<'a> {
     pub(crate) fn apply(&mut self, action: &Action) -> Result<(), SqlErrors> {
         match action {
             Action::Add { elements, if_not_exists } => self.add(elements, *if_not_exists)?,
-            Action::DropColumn { name, if_exists: true, .. } if self.column(name).is_err() => {}
+            Action::DropColumn { name, if_exists: true, .. }
+                if self.exact_column(name).is_err() => {}
             Action::DropColumn { name, cascades, .. } => self.drop_column(name, *cascades)?,
             Action::RenameColumn { name, to } => self.rename_column(name, to)?,
             Action::AlterColumn(name, action) => self.alter_column(name, action)?,
-            Action::DropConstraint { name, if_exists: true } if self.constraint(name).is_err() => {}
-            Action::DropConstraint { name, .. } => self.drop_constraint(&self.constraint(name)?)?,
+            Action::DropConstraint { name, if_exists: true }
+                if self.exact_constraint(name).is_err() => {}
+            Action::DropConstraint { name, .. } => {
+                self.drop_constraint(&self.exact_constraint(name)?)?;
+            }
             Action::RenameConstraint { name, to } => self.rename_constraint(name, to)?,
             Action::ValidateConstraint(name) => self.validate_constraint(name)?,
         }
@@ -137,6 +141,31 @@ impl<'a> Migration<'a> {
         declarations::column_name(&self.table, name)
     }
 
+    /// Finds a column that an action drops, or whose existence skips an action.
+    fn exact_column(&self, name: &Ident) -> Result<String, SqlError> {
+        self.in_same_case(self.column(name)?, name, "column", SqlErrorCode::UnknownColumn)
+    }
+
+    fn exact_constraint(&self, name: &Ident) -> Result<String, SqlError> {
+        self.in_same_case(self.constraint(name)?, name, "constraint", SqlErrorCode::UnknownObject)
+    }
+
+    /// Returns the name that was found, unless its case differs in the dialect `postgres`.
+    fn in_same_case(
+        &self,
+        found: String,
+        name: &Ident,
+        kind: &str,
+        code: SqlErrorCode,
+    ) -> Result<String, SqlError> {
+        if found == name.value || !self.session.settings.is_postgres() {
+            return Ok(found);
+        }
+        let message = format!("table '{}' has no {kind} '{}'", self.table.name, name.value);
+        let hint = format!("did you mean '{found}'? Quote it to keep its case");
+        Err(SqlError::at(code, name.span, message).with_help(hint))
+    }
+
     /// Refuses an action unless the leader writes the table's rows.
     fn check_writable(&self, action: &str) -> Result<(), SqlError> {
         if is_writable(&self.table) {
@@ -161,7 +190,8 @@ impl<'a> Migration<'a> {
     }
 
     fn add(&mut self, elements: &Elements, if_not_exists: bool) -> Result<(), SqlErrors> {
-        if if_not_exists && elements.columns.iter().any(|column| self.column(&column.name).is_ok())
+        if if_not_exists
+            && elements.columns.iter().any(|column| self.exact_column(&column.name).is_ok())
         {
             return Ok(());
         }
