@@ -5,10 +5,7 @@
 use arrow::error::ArrowError;
 use datafusion::error::DataFusionError;
 
-use crate::Error;
-use crate::wording::library_condition;
-
-/// What has gone wrong, more precisely than an [`ErrorKind`](crate::ErrorKind) says.
+/// What has gone wrong, more precisely than an error's kind says.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 #[non_exhaustive]
 pub enum Condition {
@@ -52,7 +49,7 @@ const CONDITIONS: [(Condition, &str, &str); 10] = [
 #[derive(Debug, thiserror::Error)]
 #[error("{message}")]
 pub(crate) struct Conditioned {
-    condition: Condition,
+    pub(crate) condition: Condition,
     message: String,
 }
 
@@ -87,27 +84,6 @@ impl Condition {
     pub fn arrow_error(self, message: impl Into<String>) -> ArrowError {
         ArrowError::ExternalError(Box::new(self.error(message)))
     }
-
-    /// Returns the condition of an expression's error.
-    #[must_use]
-    pub fn of(error: &DataFusionError) -> Option<Self> {
-        match error.find_root() {
-            DataFusionError::External(inner) => match inner.downcast_ref::<Conditioned>() {
-                Some(own) => Some(own.condition),
-                None => match inner.downcast_ref::<Error>() {
-                    Some(own) => own.condition(),
-                    None => library_condition(&inner.to_string()),
-                },
-            },
-            DataFusionError::ResourcesExhausted(_) => Some(Self::OutOfMemory),
-            DataFusionError::ArrowError(error, _) => match **error {
-                ArrowError::DivideByZero => Some(Self::DivisionByZero),
-                ArrowError::ArithmeticOverflow(_) => Some(Self::OutOfRange),
-                _ => library_condition(&error.to_string()),
-            },
-            other => library_condition(&other.message()),
-        }
-    }
 }
 
 #[cfg(test)]
@@ -119,26 +95,5 @@ mod tests {
         for (condition, name, _) in CONDITIONS {
             assert_eq!((condition.name(), Condition::named(name)), (name, Some(condition)));
         }
-    }
-
-    #[test]
-    fn a_condition_survives_wrapping_whatever_the_message_says() {
-        let error = Condition::TooLong.arrow_error("the value 'division by zero' is too long");
-        let error = Error::compute("compute f(x)", DataFusionError::from(error).context("a plan"));
-        assert_eq!(error.causes(), ["the value 'division by zero' is too long"]);
-        assert_eq!(Condition::of(&error.into()), Some(Condition::TooLong));
-        assert_eq!(Condition::of(&DataFusionError::Execution("division by zero".into())), None);
-    }
-
-    #[test]
-    fn errors_of_arrow_get_their_conditions() {
-        let of_cast = |message: &str| Condition::of(&ArrowError::CastError(message.into()).into());
-        let conditions = [
-            of_cast("Cannot cast string 'x' to value of Int32 type"),
-            of_cast("Cannot cast string 'x' to value of Date32 type"),
-            of_cast("Can't cast value 300 to type Int8"),
-        ];
-        let expected = [Condition::InvalidText, Condition::InvalidTime, Condition::OutOfRange];
-        assert_eq!(conditions, expected.map(Some));
     }
 }

@@ -4,11 +4,12 @@ use std::any::Any;
 use std::sync::Arc;
 
 use arrow::datatypes::Schema;
+use arrow::error::ArrowError;
 use datafusion::error::DataFusionError;
 use datafusion::physical_expr::PhysicalExpr;
 
-use crate::condition::Condition;
-use crate::wording::{ComputeFailure, reason, written_sql};
+use crate::condition::{Condition, Conditioned};
+use crate::wording::{ComputeFailure, library_condition, reason, written_sql};
 
 /// The store name of an `object_store` error that reports a malformed Parquet file.
 #[doc(hidden)]
@@ -154,6 +155,29 @@ pub enum ErrorKind {
     Unavailable,
     /// A bug in Rainstorm.
     Bug,
+}
+
+impl Condition {
+    /// Returns the condition of an expression's error.
+    #[must_use]
+    pub fn of(error: &DataFusionError) -> Option<Self> {
+        match error.find_root() {
+            DataFusionError::External(inner) => match inner.downcast_ref::<Conditioned>() {
+                Some(own) => Some(own.condition),
+                None => match inner.downcast_ref::<Error>() {
+                    Some(own) => own.condition(),
+                    None => library_condition(&inner.to_string()),
+                },
+            },
+            DataFusionError::ResourcesExhausted(_) => Some(Self::OutOfMemory),
+            DataFusionError::ArrowError(error, _) => match **error {
+                ArrowError::DivideByZero => Some(Self::DivisionByZero),
+                ArrowError::ArithmeticOverflow(_) => Some(Self::OutOfRange),
+                _ => library_condition(&error.to_string()),
+            },
+            other => library_condition(&other.message()),
+        }
+    }
 }
 
 /// Returns the message of [`Error::Compute`]. A cause is a sentence by itself.
@@ -352,5 +376,26 @@ mod tests {
         let denied = std::io::Error::from(std::io::ErrorKind::PermissionDenied);
         assert_eq!(Error::io("open 'x'", denied).causes(), ["permission denied"]);
         assert!(Error::Closed.causes().is_empty());
+    }
+
+    #[test]
+    fn a_condition_survives_wrapping_whatever_the_message_says() {
+        let error = Condition::TooLong.arrow_error("the value 'division by zero' is too long");
+        let error = Error::compute("compute f(x)", DataFusionError::from(error).context("a plan"));
+        assert_eq!(error.causes(), ["the value 'division by zero' is too long"]);
+        assert_eq!(Condition::of(&error.into()), Some(Condition::TooLong));
+        assert_eq!(Condition::of(&DataFusionError::Execution("division by zero".into())), None);
+    }
+
+    #[test]
+    fn errors_of_arrow_get_their_conditions() {
+        let of_cast = |message: &str| Condition::of(&ArrowError::CastError(message.into()).into());
+        let conditions = [
+            of_cast("Cannot cast string 'x' to value of Int32 type"),
+            of_cast("Cannot cast string 'x' to value of Date32 type"),
+            of_cast("Can't cast value 300 to type Int8"),
+        ];
+        let expected = [Condition::InvalidText, Condition::InvalidTime, Condition::OutOfRange];
+        assert_eq!(conditions, expected.map(Some));
     }
 }
