@@ -204,3 +204,23 @@ def test_a_key_with_a_null_has_one_row(rainstorm, postgres, guarantee):
     )
     rows = [(None, None, 1), ("north", 1, 5), (None, 2, 20)]
     wait_until("they are equal", lambda: postgres.sql("SELECT * FROM report ORDER BY 3") == rows)
+
+
+@pytest.mark.parametrize("guarantee", ["at-least-once", "exactly-once"])
+def test_a_unique_value_may_pass_to_another_row(rainstorm, postgres, guarantee):
+    postgres.sql("CREATE TABLE seats (id int PRIMARY KEY, seat int UNIQUE, noted serial)")
+    target = postgres.jdbc("seats", f"'sink.delivery-guarantee' = '{guarantee}'")
+    rainstorm.start_cluster()
+    rainstorm.sql(
+        f"""CREATE TABLE guests (id int PRIMARY KEY, seat int);
+        INSERT INTO guests SELECT n, n FROM generate_series(1, 50) AS g (n);
+        CREATE SINK copy FROM guests {target}"""
+    )
+    noted = "SELECT id, noted FROM seats ORDER BY id"
+    wait_until("the sink has written", lambda: len(postgres.sql(noted)) == 50)
+    before = postgres.sql(noted)
+    for step, offset in [(1, 1), (-2, -1)]:
+        rainstorm.sql(f"UPDATE guests SET seat = seat + {step}")
+        moved = f"SELECT count(*) FROM seats WHERE seat = id + {offset}"
+        wait_until("all have moved", lambda moved=moved: postgres.sql(moved) == [(50,)])
+    assert postgres.sql(noted) == before

@@ -2,6 +2,7 @@
 
 use std::hash::{DefaultHasher, Hash, Hasher};
 
+use postgres_protocol::escape::escape_literal;
 use rainstorm_core::Result;
 use tokio_postgres::types::Type;
 
@@ -34,6 +35,8 @@ pub(super) struct Statements {
     /// These two apply the temporary table.
     pub(super) delete: String,
     pub(super) insert: String,
+    /// Replaces `insert` if that violates a unique index. `None` without a key.
+    pub(super) insert_in_order: Option<String>,
 }
 
 impl Statements {
@@ -62,6 +65,7 @@ impl Statements {
             delete_null_keys: String::new(),
             delete: String::new(),
             insert: format!("{insert} FROM {changes} ORDER BY {NUMBER}"),
+            insert_in_order: None,
             changes: changes.clone(),
         };
         if key.is_empty() {
@@ -83,26 +87,55 @@ impl Statements {
         let last = format!(
             "(SELECT DISTINCT ON ({key}) * FROM {changes} ORDER BY {key}, {NUMBER} DESC) c"
         );
-        let insert = format!("{insert} FROM {last} WHERE {KEEPS}");
         let is_new = format!("NOT EXISTS (SELECT FROM {target} t WHERE {same_key})");
         statements.copy_changes = format!("COPY {changes} ({names}, {KEEPS}) FROM STDIN");
         statements.delete =
             format!("DELETE FROM {target} t USING {last} WHERE NOT c.{KEEPS} AND {same_key}");
-        // ON CONFLICT cannot use a deferrable index.
-        statements.insert = match (is_deferrable, others.is_empty()) {
-            (false, true) => format!("{insert} ON CONFLICT ({key}) DO NOTHING"),
-            (false, false) => {
-                format!("{insert} ON CONFLICT ({key}) DO UPDATE SET {}", assign("excluded"))
+        let upsert = |rows: &str| {
+            let insert = format!("{insert} FROM {rows} WHERE {KEEPS}");
+            // ON CONFLICT cannot use a deferrable index.
+            match (is_deferrable, others.is_empty()) {
+                (false, true) => format!("{insert} ON CONFLICT ({key}) DO NOTHING"),
+                (false, false) => {
+                    format!("{insert} ON CONFLICT ({key}) DO UPDATE SET {}", assign("excluded"))
+                }
+                (true, true) => format!("{insert} AND {is_new}"),
+                (true, false) => format!(
+                    "WITH updated AS (UPDATE {target} t SET {} FROM {rows} \
+                     WHERE c.{KEEPS} AND {same_key}) {insert} AND {is_new}",
+                    assign("c")
+                ),
             }
-            (true, true) => format!("{insert} AND {is_new}"),
-            (true, false) => format!(
-                "WITH updated AS (UPDATE {target} t SET {} FROM {last} \
-                 WHERE c.{KEEPS} AND {same_key}) {insert} AND {is_new}",
-                assign("c")
-            ),
         };
+        statements.insert_in_order = Some(in_order(&changes, &key, upsert));
+        statements.insert = upsert(&last);
         Ok(statements)
     }
+}
+
+/// Returns a block that upserts the rows one by one, so that a unique value can pass from one row to
+/// another. A row whose value is still taken waits for the next pass. The passes alternate in direction,
+/// so two suffice for values that shift along the key. If a pass moves no row, the violation is raised.
+fn in_order(changes: &str, key: &str, upsert: impl Fn(&str) -> String) -> String {
+    let upsert = upsert(&format!("(SELECT * FROM {changes} WHERE ctid = \"the row\") c"));
+    let block = format!(
+        r#"DECLARE "the row" tid; "blocked rows" tid[]; "pending rows" tid[] := ARRAY(
+            SELECT "its place" FROM (SELECT DISTINCT ON ({key}) ctid AS "its place", {KEEPS}
+            FROM {changes} ORDER BY {key}, {NUMBER} DESC) c WHERE {KEEPS});
+        BEGIN WHILE cardinality("pending rows") > 0 LOOP
+            "blocked rows" := '{{}}';
+            FOR "its position" IN REVERSE cardinality("pending rows") .. 1 LOOP
+                "the row" := "pending rows"["its position"];
+                BEGIN {upsert};
+                EXCEPTION WHEN unique_violation THEN
+                    "blocked rows" := array_append("blocked rows", "the row");
+                    IF cardinality("blocked rows") = cardinality("pending rows") THEN RAISE; END IF;
+                END;
+            END LOOP;
+            "pending rows" := "blocked rows";
+        END LOOP; END"#
+    );
+    format!("DO {}", escape_literal(&block))
 }
 
 /// Joins what `item` makes of each column's quoted name.

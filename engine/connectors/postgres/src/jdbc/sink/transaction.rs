@@ -9,6 +9,7 @@ use std::sync::Arc;
 use bytes::Bytes;
 use futures::SinkExt;
 use rainstorm_core::Result;
+use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
 use super::record::{self, Layout};
@@ -208,7 +209,18 @@ impl Transactions {
         if std::mem::take(&mut self.has_deletions) {
             self.connection.run(&statements.delete).await?;
         }
-        self.connection.run(&statements.insert).await
+        let Some(in_order) = &statements.insert_in_order else {
+            return self.connection.run(&statements.insert).await;
+        };
+        let at_once = format!("SAVEPOINT upserts; {}; RELEASE upserts", statements.insert);
+        match self.connection.batch_execute(&at_once).await {
+            Err(error) if error.code() == Some(&SqlState::UNIQUE_VIOLATION) => {
+                self.connection
+                    .run(&format!("ROLLBACK TO upserts; {in_order}; RELEASE upserts"))
+                    .await
+            }
+            applied => applied.map_err(of_client),
+        }
     }
 
     /// Commits what has been [applied](Self::apply).
