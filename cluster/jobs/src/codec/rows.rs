@@ -3,10 +3,14 @@
 use arrow::array::RecordBatch;
 use arrow::ipc::writer::StreamWriter;
 use bytes::Bytes;
+use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::{Error, Result};
 use rainstorm_net::limits::MAX_MESSAGE_BYTES;
 
 use super::pieces;
+
+/// An estimate of a column's metadata and padding in a stream.
+const COLUMN_OVERHEAD_BYTES: usize = 512;
 
 /// Encodes rows as Arrow IPC streams, each small enough for one message.
 ///
@@ -14,7 +18,9 @@ use super::pieces;
 /// `Compute` if Arrow has no encoding for one of the types; `Invalid` if a row is too large.
 pub fn encode_streams(rows: &RecordBatch) -> Result<Vec<Bytes>> {
     let encode = |rows: &RecordBatch| {
-        let mut writer = StreamWriter::try_new(Vec::new(), &rows.schema())?;
+        // A buffer that has doubled would hold twice the size of a waiting message.
+        let capacity = row_bytes(rows) + (1 + rows.num_columns()) * COLUMN_OVERHEAD_BYTES;
+        let mut writer = StreamWriter::try_new(Vec::with_capacity(capacity), &rows.schema())?;
         writer.write(rows)?;
         writer.into_inner()
     };

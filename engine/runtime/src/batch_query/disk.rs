@@ -57,19 +57,23 @@ pub(super) fn configure(config: &mut SessionConfig, memory: &MemoryBudget) -> Di
 }
 
 /// Divides the rows of a source if the query works with small batches. The pieces are copies, because
-/// DataFusion charges shared buffers to each batch that uses them.
-pub(super) fn pieces(rows: RecordBatch, rows_max: usize) -> Vec<Result<RecordBatch>> {
+/// DataFusion charges shared buffers to each batch that uses them. Each is copied only when it is taken.
+pub(super) fn pieces(
+    rows: RecordBatch,
+    rows_max: usize,
+) -> impl Iterator<Item = Result<RecordBatch>> {
     let count = rows.num_rows();
-    if rows_max > SMALL_BATCH_ROWS || count <= rows_max || rows.num_columns() == 0 {
-        return vec![Ok(rows)];
-    }
-    let piece = |first: usize| {
+    let is_whole = rows_max > SMALL_BATCH_ROWS || count <= rows_max || rows.num_columns() == 0;
+    let piece = move |first: usize| {
+        if is_whole {
+            return Ok(rows.clone());
+        }
         let places =
             UInt32Array::from_iter_values(first as u32..count.min(first + rows_max) as u32);
         let columns = take_arrays(rows.columns(), &places, None)?;
         Ok(RecordBatch::try_new(rows.schema(), columns.iter().map(views::own).collect())?)
     };
-    (0..count).step_by(rows_max).map(piece).collect()
+    (0..if is_whole { 1 } else { count }).step_by(rows_max).map(piece)
 }
 
 struct Files {
