@@ -17,7 +17,9 @@ use sqlparser::tokenizer::Span;
 
 use super::characters::{KEEP_PADDING, match_padding, pad};
 use super::floats::Purpose;
+use super::jsonb::is_distinct;
 use super::query::nulls_last;
+use super::rows::is_constructor;
 use super::signatures::{Match, Parameter};
 use super::template::{Template, literal, number, order_distinct_values, string, taken, text};
 use super::{each_operand, is_known};
@@ -128,7 +130,15 @@ impl Resolver<'_> {
         }
         let outer =
             std::mem::replace(&mut self.takes_rows, is_known(name) && name.contains("json"));
-        let kinds = values(function).map(|argument| self.typed(argument, scope)).collect();
+        let compares = name == "count" && is_distinct(function);
+        let typed = |argument: &mut Expr| {
+            if compares && is_constructor(argument) {
+                self.comparable([argument], scope)
+            } else {
+                self.typed(argument, scope)
+            }
+        };
+        let kinds = values(function).map(typed).collect();
         self.takes_rows = outer;
         let mut orders = Vec::new();
         if let FunctionArguments::List(list) = &mut function.args {

@@ -115,8 +115,25 @@ impl Resolver<'_> {
         purpose: Purpose,
         scope: &Scope<'_>,
     ) -> SqlType {
-        let typed = exprs.into_iter().map(|expr| (self.typed(expr, scope), expr));
+        let typed = exprs.into_iter().map(|expr| match purpose {
+            Purpose::Value => (self.typed(expr, scope), expr),
+            _ => (self.typed_row(expr, scope), expr),
+        });
         let typed: Vec<_> = typed.collect();
+        self.unify_typed(typed, purpose)
+    }
+
+    /// Like [`unify`](Self::unify), for translated expressions.
+    pub(super) fn unify_typed(
+        &mut self,
+        mut typed: Vec<(SqlType, &mut Expr)>,
+        purpose: Purpose,
+    ) -> SqlType {
+        if purpose != Purpose::Value
+            && let Some(kind) = self.unify_fields(&mut typed)
+        {
+            return kind;
+        }
         let common = SqlType::common(typed.iter().map(|(kind, _)| kind));
         for (kind, expr) in typed {
             self.give_type(expr, &kind, &common);

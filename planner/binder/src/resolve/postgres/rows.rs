@@ -1,18 +1,51 @@
-//! Translates the tests of whole rows, and recognizes the functions that return rows.
+//! Translates the tests and comparisons of rows, and recognizes the functions that return rows.
 
 use sqlparser::ast::{
     BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
 };
 
+use super::calls::values;
+use super::floats::Purpose;
 use super::signatures::signatures;
 use crate::resolve::Resolver;
 use crate::resolve::scope::Scope;
+use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::sql_type::SqlType;
 
 impl Resolver<'_> {
     /// Returns whether a call may return a set of rows.
     pub(in crate::resolve) fn returns_set(call: &Function) -> bool {
         signatures(&call.name.to_string().to_lowercase()).iter().any(|form| form.returns_set)
+    }
+
+    /// Like [`typed`](Self::typed), but also finds the types of the fields of `(a, b)` and `ROW(a, b)`.
+    pub(super) fn typed_row(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
+        if self.version() < SemanticsVersion::V5 || !is_constructor(expr) {
+            return self.typed(expr, scope);
+        }
+        let fields = fields_of_mut(expr).into_iter();
+        SqlType::Record(fields.map(|field| self.typed_row(field, scope)).collect())
+    }
+
+    /// Makes translated rows comparable field by field. Returns `None` unless each is a row or NULL.
+    pub(super) fn unify_fields(&mut self, rows: &mut [(SqlType, &mut Expr)]) -> Option<SqlType> {
+        (self.version() >= SemanticsVersion::V5).then_some(())?;
+        let mut columns: Vec<Vec<(SqlType, &mut Expr)>> = Vec::new();
+        for (kind, row) in rows.iter_mut().filter(|(kind, _)| *kind != SqlType::Untyped) {
+            let (SqlType::Record(kinds), fields) = (&*kind, fields_of_mut(row)) else {
+                return None;
+            };
+            if columns.is_empty() {
+                columns.resize_with(kinds.len(), Vec::new);
+            }
+            (fields.len() == columns.len() && kinds.len() == columns.len()).then_some(())?;
+            for ((column, kind), field) in columns.iter_mut().zip(kinds).zip(fields) {
+                column.push((kind.clone(), field));
+            }
+        }
+        (!columns.is_empty()).then_some(())?;
+        let kinds = columns.into_iter().map(|column| self.unify_typed(column, Purpose::Comparison));
+        Some(SqlType::Record(kinds.collect()))
     }
 
     /// Translates `IS [NOT] NULL`. It holds for a row if it holds for all its fields.
@@ -52,6 +85,38 @@ pub(super) fn fields_of(expr: &Expr) -> Vec<&Expr> {
                 _ => Vec::new(),
             }
         }
+        _ => Vec::new(),
+    }
+}
+
+/// Returns whether an expression is `(a, b)` or `ROW(a, b)`, without a `*`.
+pub(super) fn is_constructor(expr: &Expr) -> bool {
+    match expr {
+        Expr::Nested(inner) => is_constructor(inner),
+        Expr::Tuple(fields) => !fields.is_empty(),
+        Expr::Function(call) if let FunctionArguments::List(list) = &call.args => {
+            call.name.to_string().eq_ignore_ascii_case("row")
+                && !list.args.is_empty()
+                && fields_of(expr).len() == list.args.len()
+        }
+        _ => false,
+    }
+}
+
+/// Like [`fields_of`], and also for the row of a relation that an outer join may pad.
+pub(super) fn fields_of_mut(expr: &mut Expr) -> Vec<&mut Expr> {
+    match expr {
+        Expr::Nested(inner) => fields_of_mut(inner),
+        Expr::Tuple(fields) => fields.iter_mut().collect(),
+        Expr::Case { conditions, else_result: None, .. } => match &mut conditions[..] {
+            [only] => fields_of_mut(&mut only.result),
+            _ => Vec::new(),
+        },
+        Expr::Function(call) => match call.name.to_string().to_lowercase().as_str() {
+            "row" | "struct" => values(call).collect(),
+            "named_struct" => values(call).skip(1).step_by(2).collect(),
+            _ => Vec::new(),
+        },
         _ => Vec::new(),
     }
 }

@@ -16,6 +16,7 @@ use sqlparser::ast::{
 use super::to_key;
 use crate::resolve::Resolver;
 use crate::resolve::postgres::query::nulls_last;
+use crate::resolve::postgres::rows::{fields_of, is_constructor};
 use crate::resolve::postgres::select::value_of;
 use crate::resolve::postgres::template::literal;
 use crate::resolve::scope::{Columns, OutputColumn, Scope};
@@ -30,6 +31,10 @@ impl Resolver<'_> {
         scope: &Scope<'_>,
     ) -> Vec<Option<String>> {
         let template = |key: &mut Expr| {
+            if self.has_exact_types() && is_constructor(key) {
+                self.sort_key(key, scope);
+                return None;
+            }
             self.check_row_key(key, scope);
             let column = selected_column(key, selected).map(|(_, column)| column.kind.clone());
             let kind = self.translate(key, scope);
@@ -80,6 +85,19 @@ impl Resolver<'_> {
     /// Translates and resolves GROUP BY, and adds the key of each `jsonb` value.
     pub(in crate::resolve) fn group_by(&mut self, select: &mut Select, scope: &Scope<'_>) {
         let GroupByExpr::Expressions(groups, _) = &mut select.group_by else { return };
+        if self.has_exact_types() {
+            // Grouping by a row is grouping by its fields.
+            let fields = |group: Expr| match fields_of(&group) {
+                fields
+                    if is_constructor(&group)
+                        && fields.iter().all(|field| literal(field).is_none()) =>
+                {
+                    fields.into_iter().cloned().collect()
+                }
+                _ => vec![group],
+            };
+            *groups = std::mem::take(groups).into_iter().flat_map(fields).collect();
+        }
         let kinds: Vec<_> = groups.iter_mut().map(|group| self.translate(group, scope)).collect();
         self.names(groups, scope);
         let is_set =
@@ -110,6 +128,10 @@ impl Resolver<'_> {
             let NamedWindowExpr::WindowSpec(window) = window else { continue };
             let order = window.order_by.iter_mut().map(|key| &mut key.expr);
             for key in window.partition_by.iter_mut().chain(order) {
+                if self.has_exact_types() && is_constructor(key) {
+                    self.sort_key(key, scope);
+                    continue;
+                }
                 let kind = self.translate(key, scope);
                 if self.has_key(&kind) {
                     to_key(key, &kind);

@@ -21,6 +21,7 @@ use sqlparser::ast::{
 
 use super::calls::values;
 use super::floats::Purpose;
+use super::rows::fields_of_mut;
 use super::template::taken;
 use crate::resolve::Resolver;
 use crate::resolve::scope::Scope;
@@ -65,17 +66,31 @@ impl Resolver<'_> {
 
     /// Translates `value IN (query)`.
     pub(super) fn in_query(&mut self, value: &mut Expr, query: &mut Query, scope: &Scope<'_>) {
-        let kind = self.typed(value, scope);
-        let is_char = matches!(kind, SqlType::Bpchar(_));
-        if !is_char && !self.has_key(&kind) {
+        let is_row = matches!(value, Expr::Tuple(_));
+        let kind = if is_row { self.typed_row(value, scope) } else { self.typed(value, scope) };
+        let (kinds, values) = match kind {
+            SqlType::Record(kinds) if is_row => (kinds, fields_of_mut(value)),
+            kind => (vec![kind], vec![value]),
+        };
+        let is_char = |kind: &SqlType| matches!(kind, SqlType::Bpchar(_));
+        if !kinds.iter().any(|kind| is_char(kind) || self.has_key(kind)) {
             return;
         }
-        let [listed] = &self.subquery_kinds(query, scope)[..] else { return };
-        let common = SqlType::common([&kind, listed]);
-        if is_char || kind == *listed {
-            to_key(value, &kind);
-            select_keys(query, listed, &common);
+        let listed = self.subquery_kinds(query, scope);
+        if listed.len() != kinds.len() {
+            return;
         }
+        let mut functions = Vec::new();
+        for ((value, kind), listed) in values.into_iter().zip(&kinds).zip(&listed) {
+            let is_keyed = is_char(kind) || kind == listed;
+            if is_keyed {
+                to_key(value, kind);
+            }
+            functions.push(
+                key_function_of(listed, &SqlType::common([kind, listed])).filter(|_| is_keyed),
+            );
+        }
+        select_with(query, &functions);
     }
 
     /// Translates a call that compares its arguments, if they are `jsonb`.
@@ -151,11 +166,31 @@ impl Resolver<'_> {
 
 /// Makes a resolved subquery of one column return the keys by which its values compare as the type `common`.
 pub(super) fn select_keys(query: &mut Query, own: &SqlType, common: &SqlType) {
-    let is_own_key = matches!(own.leaf(), SqlType::Bpchar(Some(_)));
-    let Some(function) = key_function(common).filter(|_| !is_own_key) else { return };
+    select_with(query, &[key_function_of(own, common)]);
+}
+
+/// Returns the function that gives a value the key of the type `common`. A `char(n)` is its own key.
+fn key_function_of(own: &SqlType, common: &SqlType) -> Option<&'static str> {
+    key_function(common).filter(|_| !matches!(own.leaf(), SqlType::Bpchar(Some(_))))
+}
+
+/// Applies a function to each column of a resolved subquery that has one.
+fn select_with(query: &mut Query, functions: &[Option<&str>]) {
+    if functions.iter().all(Option::is_none) {
+        return;
+    }
+    let suffix = |index: usize| if index == 0 { String::new() } else { format!(" {index}") };
+    let names: Vec<_> =
+        (0..functions.len()).map(|index| format!("`value{}`", suffix(index))).collect();
+    let key = |(index, function): (usize, Option<&str>)| {
+        format!("{}({}) AS `key{}`", function.unwrap_or_default(), names[index], suffix(index))
+    };
+    let keys: Vec<_> = functions.iter().copied().enumerate().map(key).collect();
     let mark = query.format_clause.take();
     let mut outer = snippet::query(&format!(
-        "SELECT {function}(`value`) AS `key` FROM (SELECT 1) AS `keyed` (`value`)"
+        "SELECT {} FROM (SELECT 1) AS `keyed` ({})",
+        keys.join(", "),
+        names.join(", ")
     ));
     if let Some(inner) = clauses::derived_table(&mut outer) {
         std::mem::swap(query, inner);
@@ -163,7 +198,7 @@ pub(super) fn select_keys(query: &mut Query, own: &SqlType, common: &SqlType) {
     *query = Query { format_clause: mark, ..*outer };
 }
 
-fn is_distinct(function: &Function) -> bool {
+pub(super) fn is_distinct(function: &Function) -> bool {
     matches!(&function.args, FunctionArguments::List(list)
         if list.duplicate_treatment == Some(DuplicateTreatment::Distinct))
 }
