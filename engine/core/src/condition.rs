@@ -29,10 +29,12 @@ pub enum Condition {
     UnknownType,
     /// A memory limit is reached.
     OutOfMemory,
+    /// A scalar subquery has several rows.
+    SeveralRows,
 }
 
 /// Each condition with its name and its SQLSTATE.
-const CONDITIONS: [(Condition, &str, &str); 10] = [
+const CONDITIONS: [(Condition, &str, &str); 11] = [
     (Condition::DivisionByZero, "division_by_zero", "22012"),
     (Condition::TooLong, "string_data_right_truncation", "22001"),
     (Condition::OutOfRange, "numeric_value_out_of_range", "22003"),
@@ -43,6 +45,7 @@ const CONDITIONS: [(Condition, &str, &str); 10] = [
     (Condition::SequenceExhausted, "sequence_generator_limit_exceeded", "2200H"),
     (Condition::UnknownType, "undefined_object", "42704"),
     (Condition::OutOfMemory, "out_of_memory", "53200"),
+    (Condition::SeveralRows, "cardinality_violation", "21000"),
 ];
 
 /// A message with its condition, which passes through DataFusion and Arrow unchanged.

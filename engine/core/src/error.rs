@@ -161,14 +161,16 @@ impl Condition {
     /// Returns the condition of an expression's error.
     #[must_use]
     pub fn of(error: &DataFusionError) -> Option<Self> {
+        let first: &(dyn std::error::Error + 'static) = error;
+        for cause in std::iter::successors(Some(first), |cause| cause.source()) {
+            if let Some(own) = cause.downcast_ref::<Conditioned>() {
+                return Some(own.condition);
+            }
+            if let Some(own) = cause.downcast_ref::<Error>() {
+                return own.condition();
+            }
+        }
         match error.find_root() {
-            DataFusionError::External(inner) => match inner.downcast_ref::<Conditioned>() {
-                Some(own) => Some(own.condition),
-                None => match inner.downcast_ref::<Error>() {
-                    Some(own) => own.condition(),
-                    None => library_condition(&inner.to_string()),
-                },
-            },
             DataFusionError::ResourcesExhausted(_) => Some(Self::OutOfMemory),
             DataFusionError::ArrowError(error, _) => match **error {
                 ArrowError::DivideByZero => Some(Self::DivisionByZero),
@@ -384,6 +386,8 @@ mod tests {
         let error = Error::compute("compute f(x)", DataFusionError::from(error).context("a plan"));
         assert_eq!(error.causes(), ["the value 'division by zero' is too long"]);
         assert_eq!(Condition::of(&error.into()), Some(Condition::TooLong));
+        let converted = ArrowError::from(Condition::TooLong.error("too long"));
+        assert_eq!(Condition::of(&converted.into()), Some(Condition::TooLong));
         assert_eq!(Condition::of(&DataFusionError::Execution("division by zero".into())), None);
     }
 

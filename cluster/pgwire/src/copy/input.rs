@@ -6,6 +6,7 @@
 use std::borrow::Cow;
 
 use arrow::array::RecordBatch;
+use arrow::datatypes::DataType;
 use arrow::datatypes::Field;
 use pgwire::messages::PgWireFrontendMessage as Frontend;
 use pgwire::messages::copy::CopyInResponse;
@@ -338,8 +339,8 @@ impl Import {
                     "'{text:.SHOWN_CHARACTERS$}' is not a valid {}",
                     column.sql_type.sql(&column.data_type)
                 );
-                let condition = column.data_type.is_temporal().then_some(Condition::InvalidTime);
-                error(sql_state::INVALID_TEXT, &reason).with_condition(condition)
+                error(sql_state::INVALID_TEXT, &reason)
+                    .with_condition(condition_of(text, &column.data_type))
             })?;
         }
         Ok(())
@@ -365,4 +366,17 @@ impl Import {
 
 fn not_encoded(reason: String) -> StatementError {
     StatementError::new(sql_state::BAD_COPY_FORMAT, reason)
+}
+
+/// Returns why a text is not a value of a type, if that has a SQLSTATE of its own.
+fn condition_of(text: &str, data_type: &DataType) -> Option<Condition> {
+    let text = text.trim();
+    let is_number = if data_type.is_integer() {
+        text.parse::<i128>().is_ok()
+    } else {
+        data_type.is_numeric() && text.parse::<f64>().is_ok_and(|number| !number.is_nan())
+    };
+    is_number
+        .then_some(Condition::OutOfRange)
+        .or(data_type.is_temporal().then_some(Condition::InvalidTime))
 }

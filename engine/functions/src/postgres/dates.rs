@@ -6,6 +6,7 @@ use arrow::datatypes::IntervalMonthDayNano;
 use chrono::{Datelike as _, NaiveDate};
 use datafusion::common::{Result, exec_datafusion_err, exec_err};
 use datafusion::logical_expr::ScalarUDF;
+use rainstorm_core::condition::Condition;
 use rainstorm_core::postgres::time::{DAY, SECOND};
 use rainstorm_core::time::Zone;
 
@@ -60,10 +61,9 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         // The default dialect's functions return NULL for a text that does not match its pattern.
         with_nulls("postgres_parsed", &[Text, Takes::Local], 1, |row| {
             if row.is_null(1) {
-                return exec_err!(
-                    "'{:.100}' does not match the pattern, or is no date",
-                    row.text(0)
-                );
+                let message =
+                    format!("'{:.100}' does not match the pattern, or is no date", row.text(0));
+                return Err(Condition::InvalidTime.error(message));
             }
             Ok(Some(Local(row.micros(1))))
         }),

@@ -4,8 +4,9 @@ use std::cell::RefCell;
 use std::rc::Rc;
 use std::sync::Arc;
 
-use datafusion::common::{Result, exec_datafusion_err, exec_err};
+use datafusion::common::{Result, exec_err};
 use datafusion::logical_expr::ScalarUDF;
+use rainstorm_core::condition::Condition;
 use regex::{Captures, Regex};
 
 use super::row::Takes::Text;
@@ -54,7 +55,8 @@ fn compiled(row: Row<'_>) -> Result<Rc<Regex>> {
             Regex::new(pattern).map_err(|error| {
                 let reason = error.to_string();
                 let reason = reason.rsplit("error: ").next().unwrap_or_default();
-                exec_datafusion_err!("invalid regular expression '{}': {reason}", row.text(1))
+                Condition::InvalidPattern
+                    .error(format!("invalid regular expression '{}': {reason}", row.text(1)))
             })
         })
     })

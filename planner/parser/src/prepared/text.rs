@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
+use rainstorm_core::condition::Condition;
 use rainstorm_core::memory::{MemoryBudget, NO_JOB_LIMIT, Reservation};
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
@@ -298,7 +299,10 @@ impl StatementText {
         let literal =
             if is_count { value.row_count(self.keyword(index - 1)) } else { value.literal() };
         literal.map_err(|reason| {
-            error(SqlErrorCode::Type, format!("invalid value of parameter ${number}: {reason}"))
+            error(
+                SqlErrorCode::Constant(Condition::InvalidText),
+                format!("invalid value of parameter ${number}: {reason}"),
+            )
         })
     }
 }

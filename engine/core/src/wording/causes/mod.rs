@@ -134,6 +134,11 @@ const BAD_VALUES: &[(Condition, &str, Rewrite<String>)] = &[
     ),
     (InvalidPattern, "regex parse error:{}", Made(regular_expression)),
     (TimeOutOfRange, "{} value '{}' is out of range", Made(|of| Some(none_of(of[0], of[1])))),
+    (
+        Condition::SeveralRows,
+        "calar subquery returned more than one row",
+        Words("a scalar subquery returned more than one row"),
+    ),
 ];
 
 /// The patterns of other messages, with their translations.
@@ -200,10 +205,6 @@ const OTHERS: &[(&str, Rewrite<String>)] = &[
     ),
     ("non-nullable StructArray child: Field { \"{}\"", Words("NULL in the NOT NULL field '{0r}'")),
     ("on-nullable field of {}Array", Words("NULL in a NOT NULL element")),
-    (
-        "calar subquery returned more than one row",
-        Words("a scalar subquery returned more than one row"),
-    ),
     ("Unsupported data type {} for function {}", Made(unsupported_type)),
     ("{} does not support type{}", Made(named_unsupported_type)),
     ("{}Accumulator for ({} --> {})", Words("{0u} does not take {1}")),

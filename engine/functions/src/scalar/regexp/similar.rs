@@ -5,9 +5,10 @@ use std::sync::Arc;
 
 use arrow::array::{ArrayRef, BooleanArray};
 use arrow::datatypes::DataType;
-use datafusion::common::{exec_datafusion_err, exec_err};
+use datafusion::common::exec_err;
 use datafusion::error::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
+use rainstorm_core::condition::Condition;
 use regex::Regex;
 
 use super::java::push_literal;
@@ -47,7 +48,10 @@ fn compile(pattern: &str, escape: &str, buffer: &mut String) -> Result<Rc<Regex>
     };
     buffer.clear();
     let regex = translate(pattern, character, buffer).and_then(|()| compiled(buffer).ok());
-    regex.ok_or_else(|| exec_datafusion_err!("'{pattern}' is not a valid pattern for SIMILAR TO"))
+    regex.ok_or_else(|| {
+        Condition::InvalidPattern
+            .error(format!("'{pattern}' is not a valid pattern for SIMILAR TO"))
+    })
 }
 
 /// Writes a regular expression that matches whole strings. Returns `None` for an invalid pattern.
