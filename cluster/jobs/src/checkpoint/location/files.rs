@@ -19,8 +19,10 @@ use rainstorm_core::storage::Storage;
 
 use super::access::{self, is_in_cloud};
 
-/// How many objects are deleted at once.
+/// How many objects of a bucket are deleted at once.
 const DELETES_AT_ONCE: usize = 10;
+/// How many deletions are passed on to one store together.
+const DELETES_PER_STORE: usize = 512;
 
 /// SDFS, except that a path of the form `s3:/bucket/key` leads to S3. Heads, manifests and
 /// deployments can therefore name a file in either place by its path alone.
@@ -99,7 +101,17 @@ impl ObjectStore for CheckpointFiles {
                 deleted.map(|()| location)
             }
         };
-        locations.map(delete).buffered(DELETES_AT_ONCE).boxed()
+        let sdfs = Arc::clone(&self.sdfs);
+        let delete_all = move |locations: Vec<Result<Path>>| {
+            let is_in_sdfs = !locations.iter().flatten().any(is_in_cloud);
+            let locations = stream::iter(locations);
+            if is_in_sdfs {
+                // SDFS deletes them with one write to its log.
+                return sdfs.delete_stream(locations.boxed());
+            }
+            locations.map(delete.clone()).buffered(DELETES_AT_ONCE).boxed()
+        };
+        locations.ready_chunks(DELETES_PER_STORE).flat_map(delete_all).boxed()
     }
 
     fn list(&self, prefix: Option<&Path>) -> BoxStream<'static, Result<ObjectMeta>> {
