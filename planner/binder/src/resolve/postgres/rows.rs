@@ -1,8 +1,10 @@
 //! Translates the tests and comparisons of rows, and recognizes the functions that return rows.
 
+use rainstorm_parser::parse::call;
 use sqlparser::ast::{
-    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
+    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Spanned,
 };
+use sqlparser::tokenizer::Span;
 
 use super::calls::values;
 use super::floats::Purpose;
@@ -45,7 +47,11 @@ impl Resolver<'_> {
         }
         (!columns.is_empty()).then_some(())?;
         let kinds = columns.into_iter().map(|column| self.unify_typed(column, Purpose::Comparison));
-        Some(SqlType::Record(kinds.collect()))
+        let kind = SqlType::Record(kinds.collect());
+        for (_, row) in rows {
+            tuple_to_call(row);
+        }
+        Some(kind)
     }
 
     /// Translates `IS [NOT] NULL`. It holds for a row if it holds for all its fields.
@@ -118,5 +124,17 @@ pub(super) fn fields_of_mut(expr: &mut Expr) -> Vec<&mut Expr> {
             _ => Vec::new(),
         },
         _ => Vec::new(),
+    }
+}
+
+/// Rewrites `(a, b)` to `ROW(a, b)`. DataFusion takes only names and literals in the former.
+fn tuple_to_call(expr: &mut Expr) {
+    match expr {
+        Expr::Nested(inner) => tuple_to_call(inner),
+        Expr::Tuple(fields) => {
+            let span = fields.first().map_or_else(Span::empty, Spanned::span);
+            *expr = call("row", std::mem::take(fields), span);
+        }
+        _ => {}
     }
 }
