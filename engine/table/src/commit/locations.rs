@@ -138,7 +138,11 @@ impl fmt::Display for Following {
 impl ObjectStore for Following {
     async fn get_opts(&self, location: &Path, options: GetOptions) -> Result<GetResult> {
         let options = &options;
-        let read = |path: Path| async move { self.store.get_opts(&path, options.clone()).await };
+        let read = |path: Path| async move {
+            // Renaming a file may have changed its etag.
+            let if_match = options.if_match.clone().filter(|_| path == *location);
+            self.store.get_opts(&path, GetOptions { if_match, ..options.clone() }).await
+        };
         let mut found = self.anywhere(location, read).await?;
         let was_renamed = found.meta.location != *location || self.file.e_tag.is_none();
         if was_renamed && *location == self.file.location && found.meta.size == self.file.size {
@@ -186,5 +190,28 @@ impl ObjectStore for Following {
 
     async fn copy_opts(&self, from: &Path, to: &Path, options: CopyOptions) -> Result<()> {
         self.store.copy_opts(from, to, options).await
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use object_store::ObjectStoreExt as _;
+    use object_store::memory::InMemory;
+
+    use super::*;
+
+    #[tokio::test]
+    async fn a_conditional_read_follows_a_rename_but_not_a_replacement() {
+        let (store, path) = (Arc::new(InMemory::new()), Path::from("part"));
+        store.put(&path, "rows".into()).await.unwrap();
+        let file = store.head(&path).await.unwrap();
+        let options = GetOptions::new().with_if_match(file.e_tag.clone());
+        let following = Following { store: Arc::clone(&store) as _, file: file.clone() };
+
+        store.rename(&path, &retired("part").into()).await.unwrap();
+        assert_eq!(following.get_opts(&path, options.clone()).await.unwrap().meta, file);
+        store.put(&path, "more".into()).await.unwrap();
+        let replaced = following.get_opts(&path, options).await;
+        assert!(matches!(replaced, Err(Error::Precondition { .. })));
     }
 }
