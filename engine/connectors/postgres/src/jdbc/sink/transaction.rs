@@ -150,15 +150,11 @@ impl Transactions {
     /// Chooses where rows are copied to, unless the table or its columns have changed. Each transaction
     /// asks, because a pooler may have given it another session, and row security may have been turned on.
     async fn prepare_destination(&self, statements: &Statements) -> Result<Option<Destination>> {
-        let has_key = !statements.layout.key.is_empty();
-        let mut session = self.session(statements, has_key).await?;
-        if !has_key && session.has_row_security {
-            session = self.session(statements, true).await?;
-        }
+        let session = self.session(statements).await?;
         if session.signature != Some(signature(&self.table)) {
             return Ok(None);
         }
-        if !has_key && !session.has_row_security {
+        if statements.layout.key.is_empty() && !session.has_row_security {
             return Ok(Some(Destination::Table));
         }
         if !session.has_changes_table {
@@ -170,15 +166,12 @@ impl Transactions {
         Ok(Some(Destination::TemporaryTable))
     }
 
-    /// Asks for the state of the session. With `locks`, the table then keeps its types until the
-    /// transaction ends, so that the temporary table rounds no value to a former type.
-    async fn session(&self, statements: &Statements, locks: bool) -> Result<SessionState> {
+    /// Asks for the state of the session. The table then keeps its types until the transaction ends, so
+    /// that the temporary table rounds no value to a former type.
+    async fn session(&self, statements: &Statements) -> Result<SessionState> {
         let name = &self.table.name;
-        let query = if locks {
-            format!("{SESSION} WHERE NOT EXISTS (SELECT FROM {name} WHERE false)")
-        } else {
-            SESSION.to_owned()
-        };
+        // Unlike LOCK TABLE, an unused query locks its table without any privilege.
+        let query = format!("WITH locked AS (SELECT FROM {name}) {SESSION}");
         let values = [(name as _, Type::TEXT), (&statements.changes as _, Type::TEXT)];
         let row = self.connection.query_typed_one(&query, &values).await.map_err(of_client)?;
         Ok(SessionState {
