@@ -48,8 +48,11 @@ impl Resolver<'_> {
         (!columns.is_empty()).then_some(())?;
         let kinds = columns.into_iter().map(|column| self.unify_typed(column, Purpose::Comparison));
         let kind = SqlType::Record(kinds.collect());
-        for (_, row) in rows {
-            tuple_to_call(row);
+        // A row that is unchanged must still match its copy in the SELECT list.
+        if !rows.iter().flat_map(|(_, row)| fields_of(row)).all(is_name_or_literal) {
+            for (_, row) in rows {
+                tuple_to_call(row);
+            }
         }
         Some(kind)
     }
@@ -137,4 +140,8 @@ fn tuple_to_call(expr: &mut Expr) {
         }
         _ => {}
     }
+}
+
+fn is_name_or_literal(expr: &Expr) -> bool {
+    matches!(expr, Expr::Identifier(_) | Expr::CompoundIdentifier(_) | Expr::Value(_))
 }
