@@ -45,5 +45,5 @@ pub(crate) async fn on_new_thread<T: Send + 'static>(
 }
 
 fn stopping() -> Error {
-    Error::Invalid("the master is stopping".to_owned())
+    Error::External { message: "the master is stopping".to_owned(), is_transient: true }
 }

@@ -84,5 +84,5 @@ impl Pipelines {
 
 /// Returns the error of work that the end of the leader's term has interrupted.
 pub(super) fn resigned() -> Error {
-    Error::Invalid("the master is no longer the leader".to_owned())
+    Error::External { message: "the master is no longer the leader".to_owned(), is_transient: true }
 }
