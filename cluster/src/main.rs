@@ -2,11 +2,11 @@
 
 use std::process::ExitCode;
 
-use rainstorm_allocator::{MiMalloc, start_purging};
+use rainstorm_allocator::{Allocator, start_purging};
 use rainstorm_core::memory::ProcessBudget;
 
 #[global_allocator]
-static ALLOCATOR: MiMalloc = MiMalloc;
+static ALLOCATOR: Allocator = Allocator;
 
 fn main() -> ExitCode {
     // The program works without that thread, only more slowly.

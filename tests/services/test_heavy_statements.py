@@ -5,6 +5,7 @@ The quick form has few events, and leaves out the statements that take seconds.
 
 import os
 import re
+import select
 import threading
 from contextlib import contextmanager
 from pathlib import Path
@@ -19,6 +20,7 @@ IS_LONG = os.environ.get("RAINSTORM_LONG_TESTS", "0") != "0"
 LIMIT_MB = 256
 DOCUMENTS, DOCUMENT_BYTES = 2048 if IS_LONG else 1536, 400_000
 EVENTS = 2_000_000 if IS_LONG else 20_000
+STALLED_CLIENTS = 30
 
 # These must finish, each with this first value.
 FINISHING = {
@@ -108,7 +110,19 @@ def load(connection):
     )
 
 
-def run_all(connection, cap):
+def stall_clients(database, connection):
+    """Has many clients ask for a large result and read none of it."""
+    clients = [database.connect() for _ in range(STALLED_CLIENTS)]
+    for client in clients:
+        client.pgconn.send_query(b"SELECT * FROM documents")
+    for client in clients:
+        assert select.select([client.pgconn.socket], [], [], 60)[0]
+    assert connection.execute("SELECT count(*) FROM events").fetchone()[0] == EVENTS
+    for client in clients:
+        client.close()
+
+
+def run_all(database, connection, cap):
     with cap.during("the load"):
         load(connection)
     for query, expected in FINISHING.items():
@@ -117,6 +131,8 @@ def run_all(connection, cap):
     for table, rows in SCANS.items():
         with cap.during(table), connection.cursor(binary=True) as cursor:
             assert sum(1 for _ in cursor.stream(f"SELECT * FROM {table}")) == rows
+    with cap.during("stalled clients"):
+        stall_clients(database, connection)
     for statement in SLOW + OTHERS if IS_LONG else OTHERS:
         with cap.during(statement):
             try:
@@ -134,7 +150,7 @@ def test_no_statement_takes_a_node_past_twice_its_limit(rainstorm):
     watcher.start()
     try:
         with database.connect() as connection:
-            run_all(connection, cap)
+            run_all(database, connection, cap)
     finally:
         cap.ended.set()
         watcher.join()
