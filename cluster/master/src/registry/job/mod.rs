@@ -254,6 +254,10 @@ impl Job {
         }
         drop(status);
         self.state.send_replace((state, failure));
+        if state.is_end() {
+            // The job stays listed, and the planner's state is most of its memory.
+            *lock(&self.scalable) = None;
+        }
         self.changes.send_replace(());
     }
 
@@ -450,7 +454,7 @@ impl Job {
         *lock(&self.scalable) = Some(planned);
     }
 
-    /// Returns the value of the last [`set_scalable`](Self::set_scalable).
+    /// Returns the value of the last [`set_scalable`](Self::set_scalable), until the job ends.
     pub fn scalable(&self) -> Option<Scalable> {
         lock(&self.scalable).clone()
     }
