@@ -95,3 +95,22 @@ def test_a_table_that_the_catalog_lacks_keeps_its_rows(rainstorm):
     api.sql("CREATE TABLE other (n BIGINT) WITH ('connector' = 'http'); DROP TABLE other")
     api = restart_with_catalog("whole")
     assert api.sql(f"SELECT n FROM p {STORED} ORDER BY n") == [[0], [1], [2]]
+
+
+def test_the_dialect_postgres_rounds_posted_times_and_those_of_files(rainstorm, tmp_path):
+    rainstorm.start_cluster()
+    api, postgres = Api.of(rainstorm), {"table.sql-dialect": "postgres"}
+    time = "2024-01-01 00:00:00.124600"
+    line = json.dumps({"a": time, "b": time, "c": "2024-01-01 00:00:00.126", "d": time}) + "\n"
+    (tmp_path / "times.json").write_text(line)
+    columns = "a timestamp(2), b timestamp(3), c timestamp(2), d timestamp"
+    api.sql(
+        f"CREATE TABLE p ({columns}) WITH ('connector' = 'http');"
+        f"CREATE TABLE f ({columns}) WITH ('connector' = 'filesystem', 'format' = 'json', "
+        f"'path' = '{tmp_path}/times.json')",
+        settings=postgres,
+    )
+    result(api.post("p", line, "key"))
+    fractions = ", ".join(f"CAST(EXTRACT(MICROSECOND FROM {name}) AS INT)" for name in "abcd")
+    for table in f"p {STORED}", "f":
+        assert api.sql(f"SELECT {fractions} FROM {table}") == [[120000, 125000, 130000, 124600]]

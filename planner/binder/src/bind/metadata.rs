@@ -6,19 +6,21 @@ use datafusion::execution::FunctionRegistry as _;
 use datafusion::logical_expr::{Expr, ExprSchemable, cast, lit};
 use rainstorm_catalog::{Column, TableDefinition};
 use rainstorm_core::option::metadata_field_name;
-use rainstorm_core::sql_type::SqlType;
+use rainstorm_core::sql_type::{SqlType, stored_digits};
 use rainstorm_functions::Registry;
+use rainstorm_functions::values::ROUND_TIME;
 
 use super::{Binder, physical};
 
 impl Binder<'_> {
-    /// Returns a physical or metadata column in its declared type. It is truncated to its declared
+    /// Returns a physical or metadata column in its declared type. It is rounded or truncated to its declared
     /// precision, which the values from a connector may exceed.
     pub(super) fn declared(
         &self,
         table: &TableDefinition,
         column: &Column,
         source: &DFSchema,
+        rounds: bool,
     ) -> Result<Expr> {
         let named = physical(&column.name);
         let mut value = named.clone();
@@ -27,6 +29,14 @@ impl Binder<'_> {
             if value.get_type(source)? != column.data_type {
                 value = cast(value, column.data_type.clone());
             }
+        } else if rounds
+            && column.sql_type.is_timestamp()
+            && let Some(digits) = column.sql_type.digits().or(stored_digits(&column.data_type))
+            && stored_digits(&value.get_type(source)?) > Some(digits)
+        {
+            let rounded =
+                self.context.functions.udf(ROUND_TIME)?.call(vec![value, lit(i64::from(digits))]);
+            return Ok(cast(rounded, column.data_type.clone()).alias(&column.name));
         }
         if let Some(function) = checking_function(table, column) {
             value = self.context.functions.udf(function)?.call(vec![value]);

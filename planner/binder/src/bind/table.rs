@@ -8,7 +8,7 @@ use datafusion::error::Result;
 use datafusion::logical_expr::{LogicalPlanBuilder, TableSource};
 use rainstorm_catalog::syntax::pin::needs_no_pin;
 use rainstorm_catalog::{CatalogTable, ColumnKind, TableDefinition};
-use rainstorm_core::semantics::Semantics;
+use rainstorm_core::semantics::{Semantics, SemanticsVersion};
 use rainstorm_parser::error::fail;
 
 use super::metadata::checking_function;
@@ -57,13 +57,17 @@ impl Binder<'_> {
     pub(super) fn table(&self, table: &Arc<TableDefinition>) -> Result<Arc<dyn TableSource>> {
         let table = self.with_snapshots(table);
         let table = &self.as_scanned(table.seen_with(self.context.semantics()))?;
-        let read = Arc::new(table.for_source().map_err(fail)?);
+        // The rows of a log were rounded when they were posted.
+        let rounds =
+            self.context.semantics().version >= SemanticsVersion::V5 && table.managed().is_none();
+        let unrounded = table.with_unrounded_times().filter(|_| rounds);
+        let read = Arc::new(unrounded.as_ref().unwrap_or(table).for_source().map_err(fail)?);
         let lines = read.ordered_lines().map(Arc::new);
         let source = Arc::new(CatalogTable::new(Arc::clone(lines.as_ref().unwrap_or(&read))));
         let computed = table.columns.iter().any(|column| column.kind != ColumnKind::Physical);
         let shortened = table.physical_columns().any(|column| {
             column.sql_type.coarser_unit().is_some() || checking_function(table, column).is_some()
-        });
+        }) || unrounded.as_ref().is_some_and(|read| read.columns != table.columns);
         let has_changes = table.emits_changes();
         if !computed && !shortened && !has_changes && table.watermark.is_none() && lines.is_none() {
             return Ok(source);
@@ -77,7 +81,8 @@ impl Binder<'_> {
         }
         if shortened || table.columns.iter().any(|column| column.metadata_key().is_some()) {
             let given = table.columns.iter().filter(|column| !column.is_computed());
-            let columns = given.map(|column| self.declared(table, column, scan.schema()));
+            let columns = given
+                .map(|column| self.declared(table, column, scan.schema(), unrounded.is_some()));
             let columns = columns.collect::<Result<Vec<_>>>()?;
             scan = scan.project(columns)?;
         }

@@ -22,7 +22,7 @@ mod versions;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
+use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use rainstorm_core::Opaque;
 use rainstorm_core::connector::timeline::{ManagedScan, Reads};
 use rainstorm_core::connector::{
@@ -324,6 +324,30 @@ impl TableDefinition {
             }
         }
         table
+    }
+
+    /// Returns the table with microseconds in the timestamps that it reads from text, if they must be rounded
+    /// to their declared precision. Decoders truncate, but the dialect `postgres` rounds.
+    pub fn with_unrounded_times(&self) -> Option<Self> {
+        let is_text = |format: &String| ["csv", "json"].iter().any(|name| format.ends_with(name));
+        let mut formats = self.options.iter().filter(|(key, _)| key.ends_with("format"));
+        let reads_text = self
+            .managed()
+            .map_or_else(|| formats.any(|(_, format)| is_text(format)), |own| own.is_log);
+        (reads_text && self.dialect() == Dialect::Postgres).then_some(())?;
+        let mut table = self.clone();
+        for column in table.columns.iter_mut().filter(|column| column.kind == ColumnKind::Physical)
+        {
+            let is_key = self.primary_key.contains(&column.name)
+                || self.partitioned_by.contains(&column.name);
+            if let DataType::Timestamp(unit @ (TimeUnit::Second | TimeUnit::Millisecond), _) =
+                &mut column.data_type
+                && !is_key
+            {
+                *unit = TimeUnit::Microsecond;
+            }
+        }
+        Some(table)
     }
 
     /// Returns a copy of the table in which the options of a hint override its own.

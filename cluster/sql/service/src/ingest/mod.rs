@@ -20,7 +20,7 @@ use std::sync::{Arc, Mutex};
 use bytes::Bytes;
 use rainstorm_base::sync::lock;
 use rainstorm_builtin::http::{
-    Append, Body, BodyError, BodyFormat, IdempotencyKey, LogSettings, Outcome, read_body,
+    Append, Body, BodyError, BodyFormat, IdempotencyKey, LogSettings, Outcome,
 };
 use rainstorm_catalog::{Catalog, Privilege, Relation, TableDefinition};
 use rainstorm_core::connector::ConnectorContext;
@@ -138,8 +138,10 @@ impl Ingest {
         settings: LogSettings,
         request: AppendRequest,
     ) -> Result<AppendReply, Refused> {
-        let options = table.connector_options();
-        let read = move |format, bytes| async move { read_body(&options, format, bytes).await };
+        let definition = table.clone();
+        let read = move |format, bytes| async move {
+            table::read_for_log(&definition, format, bytes).await
+        };
         let (body, key) = self.decode(request, read).await?;
         let append = Append { rows: body.rows.clone(), key };
         let limit = settings.size_limit;

@@ -1,4 +1,4 @@
-//! Reads a body for a table without a connector. Such a table has no options that describe the body.
+//! Reads a posted body. A table without a connector has no options that describe it.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -12,8 +12,9 @@ use rainstorm_builtin::http::{Body, BodyError, BodyFormat, read_body};
 use rainstorm_catalog::{Column, TableDefinition};
 use rainstorm_core::Error;
 use rainstorm_core::connector::TableOptions;
-use rainstorm_core::semantics::Dialect;
+use rainstorm_core::semantics::{Dialect, Semantics};
 use rainstorm_formats::{CsvStyle, CsvSyntax, adapt_fields, first_record, names, names_in_words};
+use rainstorm_functions::values::assign;
 use rainstorm_planner::write::{given_columns, posted_columns};
 
 use super::values::ValueParser;
@@ -48,6 +49,33 @@ pub(super) async fn read(
     })?;
     body.warnings = body.warnings.iter().map(|warning| without_options(warning)).collect();
     body.rows = with_flags(&table, &body, dialect, is_csv)?;
+    Ok(body)
+}
+
+/// Decodes a body for an `http` table, whose options describe it.
+pub(in crate::ingest) async fn read_for_log(
+    table: &TableDefinition,
+    format: Option<BodyFormat>,
+    bytes: Bytes,
+) -> Result<Body, BodyError> {
+    let Some(unrounded) = table.with_unrounded_times() else {
+        return read_body(&table.connector_options(), format, bytes).await;
+    };
+    let mut body = read_body(&unrounded.connector_options(), format, bytes).await?;
+    let semantics = Semantics { dialect: table.dialect(), ..Semantics::default() };
+    let mut columns = body.rows.columns().to_vec();
+    let mut fields = body.rows.schema_ref().fields().to_vec();
+    for ((values, field), column) in
+        columns.iter_mut().zip(&mut fields).zip(table.physical_columns())
+    {
+        if column.sql_type.is_timestamp() {
+            *values = assign(values, &column.sql_type, &column.data_type, semantics)
+                .map_err(|error| Error::compute("round the times of a request", error))?;
+            *field = Arc::new(field.as_ref().clone().with_data_type(column.data_type.clone()));
+        }
+    }
+    body.rows =
+        RecordBatch::try_new(Arc::new(Schema::new(fields)), columns).map_err(not_converted)?;
     Ok(body)
 }
 

@@ -7,6 +7,8 @@ mod body;
 mod on_worker;
 mod values;
 
+pub(super) use self::body::read_for_log;
+
 use std::sync::Arc;
 use std::time::Duration;
 
