@@ -12,7 +12,7 @@ use datafusion::sql::sqlparser::keywords::{
 use rainstorm_core::condition::Condition;
 use rainstorm_core::postgres::uuid::canonical_uuid;
 
-use super::row::Takes::{Bytes, Int, Text, Texts};
+use super::row::Takes::{Bool, Bytes, Int, Text, Texts};
 use super::row::{Row, check_size, invalid_input, strict, with_nulls};
 use crate::values::fitted;
 
@@ -56,6 +56,9 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             Ok(Some(fitted(row.text(0), length, "character varying")?.to_owned()))
         }),
         strict("postgres_enum", &[Text, Texts, Text], enum_position),
+        strict("postgres_enum_sorted", &[Texts, Texts, Bool, Bool], |row| {
+            Ok(Some(sorted_labels(row)))
+        }),
         strict("postgres_byte_length", &[Bytes], |row| Ok(Some(row.bytes(0).len() as i64))),
         strict("postgres_encode", &[Bytes, Text], encode),
         strict("postgres_decode", &[Text, Text], |row| {
@@ -170,6 +173,18 @@ fn pretty_size(bytes: i64) -> String {
 }
 
 /// Returns the position of a label among those of the enum type that the last argument names.
+/// Sorts an array by the positions of its elements in another. Also takes whether it descends, and whether NULL is first.
+fn sorted_labels(row: Row<'_>) -> Vec<Option<String>> {
+    let labels = row.texts(1);
+    let mut values = row.texts(0);
+    values.sort_by_cached_key(|value| labels.iter().position(|label| label == value));
+    if row.bool(2) {
+        values.reverse();
+    }
+    values.sort_by_key(|value| value.is_none() != row.bool(3));
+    values.into_iter().map(|value| value.map(str::to_owned)).collect()
+}
+
 fn enum_position(row: Row<'_>) -> Result<Option<i64>> {
     let (label, name) = (row.text(0), row.text(2));
     let Some(position) = row.texts(1).into_iter().position(|known| known == Some(label)) else {

@@ -6,9 +6,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use arrow::array::{Array as _, StructArray};
 use arrow::array::{ArrayRef, AsArray, BinaryBuilder, StringViewArray};
 use arrow::compute::cast;
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Field, FieldRef};
 use arrow::error::ArrowError;
 use datafusion::common::Result;
 use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
@@ -23,7 +24,10 @@ use crate::postgres::row::strict;
 use crate::udf::SimpleUdf;
 
 /// `postgres_jsonb_key(value)` returns the key of a `jsonb`, or the keys of an array of them.
+/// For a row, a second argument has one character for each field.
 pub const JSONB_KEY: &str = "postgres_jsonb_key";
+/// The character for a `jsonb` field.
+pub const JSONB_FIELD: char = 'j';
 /// `postgres_jsonb_trimmed(value)` returns the one text of all values that equal it.
 pub const JSONB_TRIMMED: &str = "postgres_jsonb_trimmed";
 
@@ -46,7 +50,9 @@ enum Tag {
 }
 
 pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
-    let takes_one = |found: &[DataType]| (found.len() == 1).then(|| found.to_vec());
+    let takes_one = |found: &[DataType]| {
+        matches!(found, [_] | [DataType::Struct(_), _]).then(|| found.to_vec())
+    };
     vec![
         SimpleUdf::coercing(JSONB_KEY, takes_one, |found| key_type(&found[0]), keys).udf(),
         strict(JSONB_TRIMMED, &[Text], |row| {
@@ -85,6 +91,14 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 fn key_type(values: &DataType) -> DataType {
     match values {
         DataType::List(element) => DataType::new_list(key_type(element.data_type()), true),
+        DataType::Struct(fields) => {
+            let of_field = |(index, field): (usize, &FieldRef)| {
+                let own = field.data_type();
+                let key = if own.is_string() { DataType::Binary } else { own.clone() };
+                Field::new(format!("c{index}"), key, true)
+            };
+            DataType::Struct(fields.iter().enumerate().map(of_field).collect())
+        }
         _ => DataType::Binary,
     }
 }
@@ -102,7 +116,20 @@ fn keys(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
         Ok(Arc::new(of_texts(cast(values, &DataType::Utf8View)?.as_string_view())))
     };
     let values = args.args[0].to_array(args.number_rows)?;
-    Ok(map_leaves(&values, args.return_field.data_type(), &of_leaves)?)
+    let (Some(rows), DataType::Struct(fields)) =
+        (values.as_struct_opt(), args.return_field.data_type())
+    else {
+        return Ok(map_leaves(&values, args.return_field.data_type(), &of_leaves)?);
+    };
+    let marks = cast(&args.args[args.args.len() - 1].to_array(1)?, &DataType::Utf8View)?;
+    let marks = marks.as_string_view().iter().flatten().take(1).flat_map(str::chars);
+    let of_field = |((values, field), mark): ((&ArrayRef, &FieldRef), char)| {
+        let to = field.data_type();
+        if mark == JSONB_FIELD { of_leaves(values, to) } else { cast(values, to) }
+    };
+    let keys = rows.columns().iter().zip(fields).zip(marks).map(of_field);
+    let keys = keys.collect::<Result<_, _>>()?;
+    Ok(Arc::new(StructArray::try_new(fields.clone(), keys, rows.nulls().cloned())?))
 }
 
 fn key(document: &str) -> Vec<u8> {

@@ -14,6 +14,7 @@ use sqlparser::ast::{DataType as TypeName, Expr, ObjectNamePart, Spanned};
 use sqlparser::tokenizer::Span;
 
 use super::calls::values;
+use super::jsonb::is_distinct;
 use super::template::{string, taken};
 use crate::context::Session;
 use crate::resolve::Resolver;
@@ -157,6 +158,9 @@ impl Resolver<'_> {
             return None;
         };
         let SqlType::Enum(of) = &kind else { return None };
+        if ["array_agg", "json_agg", "jsonb_agg"].contains(&name) && is_distinct(function) {
+            return self.distinct_labels(expr, name, &kind);
+        }
         let is_range = name == "enum_range" && kinds.len() == 1;
         (is_range || ["min", "max", "least", "greatest"].contains(&name)).then_some(())?;
         let labels = labels_sql(self.context.session, of).ok()?;
@@ -167,5 +171,23 @@ impl Resolver<'_> {
         self.order_by_labels(&kind, values(function));
         *expr = self.filled(&format!("array_element({labels}, $0)"), &[taken(expr)]);
         Some(kind)
+    }
+
+    /// Translates an aggregate of distinct labels, which sorts them by their positions.
+    fn distinct_labels(&mut self, expr: &mut Expr, name: &str, kind: &SqlType) -> Option<SqlType> {
+        let (Expr::Function(function), SqlType::Enum(of)) = (&mut *expr, kind) else { return None };
+        self.has_exact_types().then_some(())?;
+        let mut key = values(function).next()?.clone();
+        self.order_by_labels(kind, [&mut key]);
+        let labels = labels_sql(self.context.session, of).ok()?;
+        let template = format!("postgres_enum_sorted($0, {labels}, $1, $2)");
+        let sorted = self.sorted_afterwards(expr, &key, &template)?;
+        if name == "array_agg" {
+            *expr = sorted;
+            return Some(kind.clone().array());
+        }
+        let document = self.to_json(sorted, &SqlType::Text.array());
+        *expr = self.filled("postgres_jsonb($0)", &[document]);
+        Some(if name == "json_agg" { SqlType::Json } else { SqlType::Jsonb })
     }
 }

@@ -28,7 +28,9 @@ const INDEX_MAX: i32 = i32::MAX;
 impl Resolver<'_> {
     /// Translates an expression, and returns its type.
     pub(super) fn typed(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> SqlType {
-        if let Some(kind) = self.implicit_value(expr, scope) {
+        if let Some(kind) =
+            self.implicit_value(expr, scope).or_else(|| self.row_with_jsonb(expr, scope))
+        {
             return kind;
         }
         match expr {

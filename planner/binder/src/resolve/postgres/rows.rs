@@ -11,6 +11,7 @@ use super::floats::Purpose;
 use super::signatures::signatures;
 use crate::resolve::Resolver;
 use crate::resolve::scope::Scope;
+use crate::resolve::types::named_type;
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::sql_type::SqlType;
 
@@ -27,6 +28,23 @@ impl Resolver<'_> {
         }
         let fields = fields_of_mut(expr).into_iter();
         SqlType::Record(fields.map(|field| self.typed_row(field, scope)).collect())
+    }
+
+    /// Translates a row that is used as one value, if it has a `jsonb` column. Its type tells its users to compare keys.
+    pub(super) fn row_with_jsonb(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Option<SqlType> {
+        (self.version() >= SemanticsVersion::V5 && !self.takes_rows && is_constructor(expr))
+            .then_some(())?;
+        let is_jsonb = |field: &Expr| match field {
+            Expr::Cast { data_type, .. } => named_type(&data_type.to_string()) == SqlType::Jsonb,
+            Expr::BinaryOp { op: BinaryOperator::Arrow | BinaryOperator::HashArrow, .. } => true,
+            _ => scope.column_of(field).is_some_and(|column| column.kind == SqlType::Jsonb),
+        };
+        fields_of(expr).into_iter().any(is_jsonb).then_some(())?;
+        let kind = self.typed_row(expr, scope);
+        if !fields_of(expr).into_iter().all(is_name_or_literal) {
+            tuple_to_call(expr);
+        }
+        Some(kind)
     }
 
     /// Makes translated rows comparable field by field. Returns `None` unless each is a row or NULL.

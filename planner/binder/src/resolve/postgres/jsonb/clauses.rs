@@ -4,7 +4,6 @@
 //! DISTINCT and set operations become GROUP BY, which `normalize::jsonb_groups` completes.
 
 use rainstorm_core::semantics::SemanticsVersion;
-use rainstorm_functions::values::key_function;
 use rainstorm_parser::parse::snippet;
 use rainstorm_parser::visit::change_expressions;
 use sqlparser::ast::{
@@ -13,7 +12,7 @@ use sqlparser::ast::{
     Value,
 };
 
-use super::to_key;
+use super::{key_template, to_key};
 use crate::resolve::Resolver;
 use crate::resolve::postgres::query::nulls_last;
 use crate::resolve::postgres::rows::{fields_of, is_constructor};
@@ -39,9 +38,8 @@ impl Resolver<'_> {
             let column = selected_column(key, selected).map(|(_, column)| column.kind.clone());
             let kind = self.translate(key, scope);
             let kind = column.unwrap_or(kind);
-            (key_function(&kind).filter(|_| self.has_key(&kind)))
-                .map(|function| format!("{function}($0)"))
-                .or_else(|| self.enum_position(&kind))
+            self.enum_position(&kind)
+                .or_else(|| key_template(&kind).filter(|_| self.has_key(&kind)))
         };
         keys.map(template).collect()
     }

@@ -12,6 +12,7 @@
 mod clauses;
 
 use rainstorm_core::semantics::SemanticsVersion;
+use rainstorm_functions::postgres::{JSONB_FIELD, JSONB_KEY};
 use rainstorm_functions::values::key_function;
 use rainstorm_parser::parse::{call, snippet};
 use sqlparser::ast::{
@@ -22,17 +23,32 @@ use sqlparser::ast::{
 use super::calls::values;
 use super::floats::Purpose;
 use super::rows::fields_of_mut;
-use super::template::taken;
+use super::template::{taken, text};
 use crate::resolve::Resolver;
 use crate::resolve::scope::Scope;
 use rainstorm_core::sql_type::SqlType;
 
 /// Replaces a value with its key, if its type has keys.
 pub(super) fn to_key(value: &mut Expr, kind: &SqlType) {
-    if let Some(function) = key_function(kind) {
-        let span = value.span();
+    let span = value.span();
+    if let Some(fields) = keyed_fields(kind) {
+        *value = call(JSONB_KEY, vec![taken(value), text(&fields)], span);
+    } else if let Some(function) = key_function(kind) {
         *value = call(function, vec![taken(value)], span);
     }
+}
+
+/// Returns the template of a value's key, if its type has keys.
+fn key_template(kind: &SqlType) -> Option<String> {
+    let of_row = keyed_fields(kind).map(|fields| format!("{JSONB_KEY}($0, '{fields}')"));
+    of_row.or_else(|| Some(format!("{}($0)", key_function(kind)?)))
+}
+
+/// Returns the second argument of [`JSONB_KEY`] for a row that has a `jsonb` field.
+pub(super) fn keyed_fields(kind: &SqlType) -> Option<String> {
+    let SqlType::Record(kinds) = kind else { return None };
+    let mark = |kind: &SqlType| if *kind == SqlType::Jsonb { JSONB_FIELD } else { '-' };
+    kinds.contains(&SqlType::Jsonb).then(|| kinds.iter().map(mark).collect())
 }
 
 /// Like [`to_key`], for a value that is compared as one of the type `common`. A `char(n)` is its own key.
@@ -46,6 +62,7 @@ impl Resolver<'_> {
     /// Returns whether values of a type are compared by their keys.
     pub(in crate::resolve) fn has_key(&self, kind: &SqlType) -> bool {
         key_function(kind).is_some() && self.version() >= SemanticsVersion::V4
+            || keyed_fields(kind).is_some() && self.version() >= SemanticsVersion::V5
     }
 
     /// Translates expressions that are compared with each other, and returns their common type.
@@ -82,7 +99,7 @@ impl Resolver<'_> {
         }
         let mut functions = Vec::new();
         for ((value, kind), listed) in values.into_iter().zip(&kinds).zip(&listed) {
-            let is_keyed = is_char(kind) || kind == listed;
+            let is_keyed = is_char(kind) || kind == listed && key_function(kind).is_some();
             if is_keyed {
                 to_key(value, kind);
             }
@@ -140,10 +157,29 @@ impl Resolver<'_> {
         let Expr::Function(function) = expr else { return None };
         let mut key = values(function).next()?.clone();
         to_key(&mut key, &SqlType::Jsonb);
+        let array = self.sorted_afterwards(expr, &key, "postgres_jsonb_distinct($0, $1, $2)")?;
+        let (template, kind) = match name {
+            "array_agg" => ("$0", SqlType::Jsonb.array()),
+            "json_agg" => ("postgres_json_array($0, ', ')", SqlType::Json),
+            _ => ("postgres_json_array($0, ', ')", SqlType::Jsonb),
+        };
+        *expr = self.filled(template, &[array]);
+        Some(kind)
+    }
+
+    /// Returns an aggregate that is ordered by `key`, or by nothing, as an unordered ARRAY_AGG inside `template`.
+    /// The template also gets whether the order descends, and whether NULL is first.
+    pub(super) fn sorted_afterwards(
+        &self,
+        expr: &mut Expr,
+        key: &Expr,
+        template: &str,
+    ) -> Option<Expr> {
+        let Expr::Function(function) = expr else { return None };
         let FunctionArguments::List(list) = &mut function.args else { return None };
         let order = match &list.clauses[..] {
             [] => OrderByOptions::default(),
-            [FunctionArgumentClause::OrderBy(keys)] if keys.iter().all(|by| by.expr == key) => {
+            [FunctionArgumentClause::OrderBy(keys)] if keys.iter().all(|by| by.expr == *key) => {
                 keys.first()?.options
             }
             _ => return None,
@@ -152,15 +188,7 @@ impl Resolver<'_> {
         function.name = Ident::with_span(function.name.span(), "array_agg").into();
         let flags = [order.asc == Some(false), order.nulls_first == Some(true)];
         let [descends, nulls_first] = flags.map(|flag| Expr::value(Value::Boolean(flag)));
-        let array = self
-            .filled("postgres_jsonb_distinct($0, $1, $2)", &[taken(expr), descends, nulls_first]);
-        let (template, kind) = match name {
-            "array_agg" => ("$0", SqlType::Jsonb.array()),
-            "json_agg" => ("postgres_json_array($0, ', ')", SqlType::Json),
-            _ => ("postgres_json_array($0, ', ')", SqlType::Jsonb),
-        };
-        *expr = self.filled(template, &[array]);
-        Some(kind)
+        Some(self.filled(template, &[taken(expr), descends, nulls_first]))
     }
 }
 
