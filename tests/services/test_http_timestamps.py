@@ -98,8 +98,9 @@ def test_a_table_that_the_catalog_lacks_keeps_its_rows(rainstorm):
 
 
 def test_the_dialect_postgres_rounds_posted_times_and_those_of_files(rainstorm, tmp_path):
+    rainstorm.environment["RAINSTORM_DIALECT"] = "postgres"
     rainstorm.start_cluster()
-    api, postgres = Api.of(rainstorm), {"table.sql-dialect": "postgres"}
+    api = Api.of(rainstorm)
     time = "2024-01-01 00:00:00.124600"
     line = json.dumps({"a": time, "b": time, "c": "2024-01-01 00:00:00.126", "d": time}) + "\n"
     (tmp_path / "times.json").write_text(line)
@@ -107,8 +108,7 @@ def test_the_dialect_postgres_rounds_posted_times_and_those_of_files(rainstorm, 
     api.sql(
         f"CREATE TABLE p ({columns}) WITH ('connector' = 'http');"
         f"CREATE TABLE f ({columns}) WITH ('connector' = 'filesystem', 'format' = 'json', "
-        f"'path' = '{tmp_path}/times.json')",
-        settings=postgres,
+        f"'path' = '{tmp_path}/times.json')"
     )
     result(api.post("p", line, "key"))
     fractions = ", ".join(f"CAST(EXTRACT(MICROSECOND FROM {name}) AS INT)" for name in "abcd")

@@ -125,7 +125,7 @@ impl Ingest {
             let catalog = &self.planner.catalog.snapshot().await?.catalog;
             let table = self.writable_table(catalog, &request).await?;
             match LogSettings::of(&table.connector, &table.options) {
-                Some(settings) => self.append_to_log(&table, settings, request).await,
+                Some(settings) => self.append_to_log(&table, settings, request, dialect).await,
                 None => Box::pin(self.insert(catalog, table, request, scripts, dialect)).await,
             }
         };
@@ -137,10 +137,11 @@ impl Ingest {
         table: &TableDefinition,
         settings: LogSettings,
         request: AppendRequest,
+        dialect: Dialect,
     ) -> Result<AppendReply, Refused> {
         let definition = table.clone();
         let read = move |format, bytes| async move {
-            table::read_for_log(&definition, format, bytes).await
+            table::read_for_log(&definition, dialect, format, bytes).await
         };
         let (body, key) = self.decode(request, read).await?;
         let append = Append { rows: body.rows.clone(), key };

@@ -55,14 +55,16 @@ pub(super) async fn read(
 /// Decodes a body for an `http` table, whose options describe it.
 pub(in crate::ingest) async fn read_for_log(
     table: &TableDefinition,
+    dialect: Dialect,
     format: Option<BodyFormat>,
     bytes: Bytes,
 ) -> Result<Body, BodyError> {
-    let Some(unrounded) = table.with_unrounded_times() else {
+    let Some(unrounded) = table.with_unrounded_times().filter(|_| dialect == Dialect::Postgres)
+    else {
         return read_body(&table.connector_options(), format, bytes).await;
     };
     let mut body = read_body(&unrounded.connector_options(), format, bytes).await?;
-    let semantics = Semantics { dialect: table.dialect(), ..Semantics::default() };
+    let semantics = Semantics { dialect, ..Semantics::default() };
     let mut columns = body.rows.columns().to_vec();
     let mut fields = body.rows.schema_ref().fields().to_vec();
     for ((values, field), column) in
