@@ -22,7 +22,7 @@ use std::sync::Arc;
 use datafusion::logical_expr::ScalarUDF;
 
 pub use self::interval_input::{parse_interval, parse_interval_in, parse_interval_of_field};
-pub use self::json::{JSONB_FIELD, JSONB_KEY, JSONB_TRIMMED};
+pub use self::json::{JSONB_FIELD, JSONB_KEY, JSONB_TRIMMED, ROW_FIELD};
 
 /// The beginning of the names of these functions.
 pub(crate) const PREFIX: &str = "postgres_";

@@ -172,7 +172,6 @@ fn pretty_size(bytes: i64) -> String {
     format!("{} {}", i64::midpoint(halves, halves.signum()), units[0])
 }
 
-/// Returns the position of a label among those of the enum type that the last argument names.
 /// Sorts an array by the positions of its elements in another. Also takes whether it descends, and whether NULL is first.
 fn sorted_labels(row: Row<'_>) -> Vec<Option<String>> {
     let labels = row.texts(1);
@@ -185,6 +184,7 @@ fn sorted_labels(row: Row<'_>) -> Vec<Option<String>> {
     values.into_iter().map(|value| value.map(str::to_owned)).collect()
 }
 
+/// Returns the position of a label among those of the enum type that the last argument names.
 fn enum_position(row: Row<'_>) -> Result<Option<i64>> {
     let (label, name) = (row.text(0), row.text(2));
     let Some(position) = row.texts(1).into_iter().position(|known| known == Some(label)) else {

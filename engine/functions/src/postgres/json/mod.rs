@@ -13,7 +13,7 @@ use datafusion::common::{Result, exec_datafusion_err, exec_err};
 use datafusion::logical_expr::ScalarUDF;
 use rainstorm_core::json::scan::{Kind, elements, members};
 
-pub use self::order::{JSONB_FIELD, JSONB_KEY, JSONB_TRIMMED};
+pub use self::order::{JSONB_FIELD, JSONB_KEY, JSONB_TRIMMED, ROW_FIELD};
 use self::tree::{Tree, key, plain, position, valid};
 use super::row::Takes::{Bool, Int, Text, Texts};
 use super::row::{Row, strict};

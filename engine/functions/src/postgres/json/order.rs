@@ -4,10 +4,11 @@
 //! compare by their size first, and numbers by their value, so that 1.0 equals 1.
 
 use std::collections::BTreeMap;
+use std::str::Chars;
 use std::sync::Arc;
 
 use arrow::array::{Array as _, StructArray};
-use arrow::array::{ArrayRef, AsArray, BinaryBuilder, StringViewArray};
+use arrow::array::{ArrayRef, AsArray, BinaryBuilder};
 use arrow::compute::cast;
 use arrow::datatypes::{DataType, Field, FieldRef};
 use arrow::error::ArrowError;
@@ -24,10 +25,12 @@ use crate::postgres::row::strict;
 use crate::udf::SimpleUdf;
 
 /// `postgres_jsonb_key(value)` returns the key of a `jsonb`, or the keys of an array of them.
-/// For a row, a second argument has one character for each field.
+/// For a row, a second argument has one character for each field. Those of a nested row follow its own.
 pub const JSONB_KEY: &str = "postgres_jsonb_key";
 /// The character for a `jsonb` field.
 pub const JSONB_FIELD: char = 'j';
+/// The character for a row that has such a field.
+pub const ROW_FIELD: char = 'r';
 /// `postgres_jsonb_trimmed(value)` returns the one text of all values that equal it.
 pub const JSONB_TRIMMED: &str = "postgres_jsonb_trimmed";
 
@@ -88,13 +91,21 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
     ]
 }
 
+fn has_texts(values: &DataType) -> bool {
+    match values {
+        DataType::List(element) => has_texts(element.data_type()),
+        DataType::Struct(fields) => fields.iter().any(|field| has_texts(field.data_type())),
+        other => other.is_string(),
+    }
+}
+
 fn key_type(values: &DataType) -> DataType {
     match values {
         DataType::List(element) => DataType::new_list(key_type(element.data_type()), true),
         DataType::Struct(fields) => {
             let of_field = |(index, field): (usize, &FieldRef)| {
                 let own = field.data_type();
-                let key = if own.is_string() { DataType::Binary } else { own.clone() };
+                let key = if has_texts(own) { key_type(own) } else { own.clone() };
                 Field::new(format!("c{index}"), key, true)
             };
             DataType::Struct(fields.iter().enumerate().map(of_field).collect())
@@ -104,31 +115,39 @@ fn key_type(values: &DataType) -> DataType {
 }
 
 fn keys(args: &ScalarFunctionArgs) -> Result<ArrayRef> {
-    let of_texts = |texts: &StringViewArray| {
-        let (mut keys, mut key) = (BinaryBuilder::new(), Vec::new());
-        for text in texts {
-            key.clear();
-            keys.append_option(text.map(|text| write_document(text, &mut key)).map(|()| &key));
-        }
-        keys.finish()
+    let (values, to) = (args.args[0].to_array(args.number_rows)?, args.return_field.data_type());
+    let Some(marks) = args.args.get(1) else { return Ok(map_leaves(&values, to, &keys_of_texts)?) };
+    let marks = cast(&marks.to_array(1)?, &DataType::Utf8View)?;
+    let marks = marks.as_string_view().iter().flatten().next().unwrap_or_default();
+    Ok(keys_of_rows(&values, to, &mut marks.chars())?)
+}
+
+fn keys_of_texts(values: &ArrayRef, _: &DataType) -> Result<ArrayRef, ArrowError> {
+    let (mut keys, mut key) = (BinaryBuilder::new(), Vec::new());
+    for text in cast(values, &DataType::Utf8View)?.as_string_view() {
+        key.clear();
+        keys.append_option(text.map(|text| write_document(text, &mut key)).map(|()| &key));
+    }
+    Ok(Arc::new(keys.finish()))
+}
+
+fn keys_of_rows(
+    values: &ArrayRef,
+    to: &DataType,
+    marks: &mut Chars<'_>,
+) -> Result<ArrayRef, ArrowError> {
+    let (Some(rows), DataType::Struct(fields)) = (values.as_struct_opt(), to) else {
+        return Err(ArrowError::InvalidArgumentError(format!(
+            "{} is not a row",
+            values.data_type()
+        )));
     };
-    let of_leaves = |values: &ArrayRef, _: &DataType| -> Result<ArrayRef, ArrowError> {
-        Ok(Arc::new(of_texts(cast(values, &DataType::Utf8View)?.as_string_view())))
+    let of_field = |(values, field): (&ArrayRef, &FieldRef)| match marks.next() {
+        Some(JSONB_FIELD) => map_leaves(values, field.data_type(), &keys_of_texts),
+        Some(ROW_FIELD) => keys_of_rows(values, field.data_type(), marks),
+        _ => map_leaves(values, field.data_type(), &|values, to| cast(values, to)),
     };
-    let values = args.args[0].to_array(args.number_rows)?;
-    let (Some(rows), DataType::Struct(fields)) =
-        (values.as_struct_opt(), args.return_field.data_type())
-    else {
-        return Ok(map_leaves(&values, args.return_field.data_type(), &of_leaves)?);
-    };
-    let marks = cast(&args.args[args.args.len() - 1].to_array(1)?, &DataType::Utf8View)?;
-    let marks = marks.as_string_view().iter().flatten().take(1).flat_map(str::chars);
-    let of_field = |((values, field), mark): ((&ArrayRef, &FieldRef), char)| {
-        let to = field.data_type();
-        if mark == JSONB_FIELD { of_leaves(values, to) } else { cast(values, to) }
-    };
-    let keys = rows.columns().iter().zip(fields).zip(marks).map(of_field);
-    let keys = keys.collect::<Result<_, _>>()?;
+    let keys = rows.columns().iter().zip(fields).map(of_field).collect::<Result<_, _>>()?;
     Ok(Arc::new(StructArray::try_new(fields.clone(), keys, rows.nulls().cloned())?))
 }
 

@@ -157,6 +157,7 @@ impl Resolver<'_> {
         let (Expr::Function(function), kind) = (&mut *expr, SqlType::common(kinds)) else {
             return None;
         };
+        self.check_extremum(name, kinds, function.name.span());
         let SqlType::Enum(of) = &kind else { return None };
         if ["array_agg", "json_agg", "jsonb_agg"].contains(&name) && is_distinct(function) {
             return self.distinct_labels(expr, name, &kind);

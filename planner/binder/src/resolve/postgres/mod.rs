@@ -50,6 +50,7 @@ pub use self::catalog::sequence_name;
 pub use self::enums::enum_position_sql;
 pub(super) use self::names::column_name;
 use self::numeric_booleans::as_numbers;
+pub(super) use self::rows::order_by_selected_rows;
 pub(super) use self::select::{group_by_dependents, order_by_input, unnest_apart};
 use self::signatures::signatures;
 use super::Resolver;

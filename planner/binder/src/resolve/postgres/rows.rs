@@ -2,12 +2,14 @@
 
 use rainstorm_parser::parse::call;
 use sqlparser::ast::{
-    BinaryOperator, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments, Spanned,
+    BinaryOperator, Distinct, Expr, Function, FunctionArg, FunctionArgExpr, FunctionArguments,
+    OrderBy, OrderByKind, Select, Spanned,
 };
 use sqlparser::tokenizer::Span;
 
 use super::calls::values;
 use super::floats::Purpose;
+use super::jsonb::keyed_fields;
 use super::signatures::signatures;
 use crate::resolve::Resolver;
 use crate::resolve::scope::Scope;
@@ -34,16 +36,9 @@ impl Resolver<'_> {
     pub(super) fn row_with_jsonb(&mut self, expr: &mut Expr, scope: &Scope<'_>) -> Option<SqlType> {
         (self.version() >= SemanticsVersion::V5 && !self.takes_rows && is_constructor(expr))
             .then_some(())?;
-        let is_jsonb = |field: &Expr| match field {
-            Expr::Cast { data_type, .. } => named_type(&data_type.to_string()) == SqlType::Jsonb,
-            Expr::BinaryOp { op: BinaryOperator::Arrow | BinaryOperator::HashArrow, .. } => true,
-            _ => scope.column_of(field).is_some_and(|column| column.kind == SqlType::Jsonb),
-        };
-        fields_of(expr).into_iter().any(is_jsonb).then_some(())?;
+        has_jsonb(expr, scope).then_some(())?;
         let kind = self.typed_row(expr, scope);
-        if !fields_of(expr).into_iter().all(is_name_or_literal) {
-            tuple_to_call(expr);
-        }
+        tuples_to_calls(expr);
         Some(kind)
     }
 
@@ -96,6 +91,21 @@ impl Resolver<'_> {
     }
 }
 
+/// Makes SELECT DISTINCT sort by the position of a selected row value, since its fields are not selected.
+pub(in crate::resolve) fn order_by_selected_rows(select: &Select, order_by: &mut OrderBy) {
+    let (Some(Distinct::Distinct), OrderByKind::Expressions(keys)) =
+        (&select.distinct, &mut order_by.kind)
+    else {
+        return;
+    };
+    for key in keys.iter_mut().filter(|key| is_constructor(&key.expr)) {
+        let items = select.projection.iter().map_while(super::select::value_of);
+        if let Some((position, _)) = (1..).zip(items).find(|(_, item)| **item == key.expr) {
+            key.expr = super::template::number(position);
+        }
+    }
+}
+
 /// Returns the fields of a row that a translated expression constructs. Other values have none.
 pub(super) fn fields_of(expr: &Expr) -> Vec<&Expr> {
     match expr {
@@ -145,6 +155,28 @@ pub(super) fn fields_of_mut(expr: &mut Expr) -> Vec<&mut Expr> {
             _ => Vec::new(),
         },
         _ => Vec::new(),
+    }
+}
+
+/// Returns whether an expression that is not translated yet evidently is or contains `jsonb`.
+fn has_jsonb(expr: &Expr, scope: &Scope<'_>) -> bool {
+    let is_keyed = |kind: &SqlType| *kind.leaf() == SqlType::Jsonb || keyed_fields(kind).is_some();
+    match expr {
+        Expr::Cast { data_type, .. } => is_keyed(&named_type(&data_type.to_string())),
+        Expr::BinaryOp { op: BinaryOperator::Arrow | BinaryOperator::HashArrow, .. } => true,
+        Expr::Array(array) => array.elem.iter().any(|element| has_jsonb(element, scope)),
+        _ if is_constructor(expr) => {
+            fields_of(expr).into_iter().any(|field| has_jsonb(field, scope))
+        }
+        _ => scope.column_of(expr).is_some_and(|column| is_keyed(&column.kind)),
+    }
+}
+
+/// Applies [`tuple_to_call`] to a row and to its nested rows, wherever that is needed.
+fn tuples_to_calls(expr: &mut Expr) {
+    fields_of_mut(expr).into_iter().for_each(tuples_to_calls);
+    if !fields_of(expr).into_iter().all(is_name_or_literal) {
+        tuple_to_call(expr);
     }
 }
 

@@ -12,13 +12,15 @@
 mod clauses;
 
 use rainstorm_core::semantics::SemanticsVersion;
-use rainstorm_functions::postgres::{JSONB_FIELD, JSONB_KEY};
+use rainstorm_functions::postgres::{JSONB_FIELD, JSONB_KEY, ROW_FIELD};
 use rainstorm_functions::values::key_function;
+use rainstorm_parser::error::unsupported;
 use rainstorm_parser::parse::{call, snippet};
 use sqlparser::ast::{
     DuplicateTreatment, Expr, Function, FunctionArgumentClause, FunctionArguments, Ident,
     OrderByOptions, Query, Spanned as _, Value,
 };
+use sqlparser::tokenizer::Span;
 
 use super::calls::values;
 use super::floats::Purpose;
@@ -47,8 +49,12 @@ fn key_template(kind: &SqlType) -> Option<String> {
 /// Returns the second argument of [`JSONB_KEY`] for a row that has a `jsonb` field.
 pub(super) fn keyed_fields(kind: &SqlType) -> Option<String> {
     let SqlType::Record(kinds) = kind else { return None };
-    let mark = |kind: &SqlType| if *kind == SqlType::Jsonb { JSONB_FIELD } else { '-' };
-    kinds.contains(&SqlType::Jsonb).then(|| kinds.iter().map(mark).collect())
+    let mark = |kind: &SqlType| match keyed_fields(kind) {
+        Some(nested) => format!("{ROW_FIELD}{nested}"),
+        None if *kind.leaf() == SqlType::Jsonb => JSONB_FIELD.to_string(),
+        None => "-".to_owned(),
+    };
+    Some(kinds.iter().map(mark).collect::<String>()).filter(|marks| marks.contains(JSONB_FIELD))
 }
 
 /// Like [`to_key`], for a value that is compared as one of the type `common`. A `char(n)` is its own key.
@@ -108,6 +114,26 @@ impl Resolver<'_> {
             );
         }
         select_with(query, &functions);
+    }
+
+    /// Refuses the least or the greatest of arrays or rows whose parts would be ordered as text.
+    pub(super) fn check_extremum(&mut self, name: &str, kinds: &[SqlType], span: Span) {
+        fn is_ordered_otherwise(kind: &SqlType) -> bool {
+            match kind.leaf() {
+                SqlType::Record(kinds) => kinds.iter().any(is_ordered_otherwise),
+                leaf => leaf.is_enum() || *leaf == SqlType::Jsonb,
+            }
+        }
+        let is_nested =
+            |kind: &&SqlType| kind.element().is_some() || matches!(kind, SqlType::Record(_));
+        if ["min", "max", "least", "greatest"].contains(&name)
+            && self.version() >= SemanticsVersion::V5
+            && kinds.iter().filter(is_nested).any(is_ordered_otherwise)
+        {
+            let message =
+                format!("{name} of rows or arrays that have an enum or jsonb is not supported");
+            self.errors.push(unsupported(span, message));
+        }
     }
 
     /// Translates a call that compares its arguments, if they are `jsonb`.
