@@ -178,7 +178,7 @@ impl Verification for Iceberg {
         Ok(TargetFacts {
             ids: vec![stored.metadata.table_uuid.clone()],
             other_column: other.map(|index| fields[index].name.clone()),
-            cascades_to: None,
+            ..TargetFacts::default()
         })
     }
 }

@@ -64,6 +64,8 @@ pub mod share;
 mod shared;
 mod split_reader;
 #[doc(hidden)]
+pub mod stored_columns;
+#[doc(hidden)]
 pub mod timeline;
 #[doc(hidden)]
 pub mod upstream;

@@ -165,7 +165,16 @@ impl Definition {
         self.options.get("path").map_or("", String::as_str)
     }
 
-    /// Returns the names of the columns of its key.
+    /// Returns the names of the columns of its key, for messages.
+    #[doc(hidden)]
+    pub fn shown_key_names(&self) -> Vec<&str> {
+        self.key
+            .iter()
+            .map(|index| super::stored_columns::shown_name(self.schema.field(*index)))
+            .collect()
+    }
+
+    /// Returns the ids of the columns of its key.
     pub fn key_names(&self) -> Vec<&str> {
         self.key.iter().map(|index| self.schema.field(*index).name().as_str()).collect()
     }

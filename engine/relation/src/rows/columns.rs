@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::array::{
     Array, ArrayRef, AsArray, BooleanArray, GenericByteViewArray, Int8Array, ListArray, MapArray,
-    RecordBatch, StructArray, UInt32Array, new_null_array,
+    RecordBatch, StructArray, UInt32Array,
 };
 use arrow::buffer::{Buffer, OffsetBuffer};
 use arrow::compute::concat_batches;
@@ -12,6 +12,7 @@ use arrow::datatypes::{ByteViewType, DataType, FieldRef, Schema, SchemaRef};
 use arrow::error::ArrowError;
 use rainstorm_core::batch::size::held_bytes;
 use rainstorm_core::batch::{Batch, record_batch};
+use rainstorm_core::connector::stored_columns::filled;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::adapt;
 
@@ -20,7 +21,7 @@ const BUFFERS_MAX: usize = 4;
 /// How many bytes of other rows a batch may keep alive, beyond its own size.
 const SLACK_BYTES: usize = 4 << 10;
 
-/// Returns rows with these columns, which are found by name and cast. A missing one is NULL.
+/// Returns rows with these columns, which are found by name and cast. A missing one has its fill.
 ///
 /// # Errors
 /// `Compute` if a value does not fit its column.
@@ -30,7 +31,7 @@ pub fn conform(rows: &RecordBatch, columns: &SchemaRef) -> Result<RecordBatch> {
     }
     let column = |field: &FieldRef| match rows.column_by_name(field.name()) {
         Some(column) => adapt(column, field.data_type()),
-        None => Ok(new_null_array(field.data_type(), rows.num_rows())),
+        None => Ok(filled(field, rows.num_rows())?),
     };
     let arrays = columns.fields().iter().map(column).collect::<Result<_, _>>().map_err(failed)?;
     record_batch(Arc::clone(columns), arrays, rows.num_rows()).map_err(failed)

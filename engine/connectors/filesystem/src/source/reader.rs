@@ -7,6 +7,7 @@ use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::common::ScalarValue;
 use object_store::ObjectMeta;
+use rainstorm_core::connector::stored_columns::fill_of;
 use rainstorm_core::connector::{ConnectorContext, Read, RowDetails, SplitReader, TableLayout};
 use rainstorm_core::format::notes::InputNotes;
 use rainstorm_core::wording::shortened;
@@ -286,12 +287,12 @@ fn lacking(
                 "'{file}': there is no column '{name}' among {names}, and it is NOT NULL"
             )));
         }
-        null_of(field)
+        missing_value(field)
     };
     declared.iter().filter(is_lacking).map(null).collect()
 }
 
-/// Returns a NULL for each column that ALTER TABLE added after a Parquet file was written.
+/// Returns the value of each column that ALTER TABLE added after a Parquet file was written.
 fn lacking_added(
     stored: &Fields,
     known: &[(String, ScalarValue)],
@@ -302,13 +303,12 @@ fn lacking_added(
             && stored.find(field.name()).is_none()
             && known.iter().all(|(name, _)| name != field.name())
     };
-    wanted.table_schema.fields().iter().filter(is_lacking).map(null_of).collect()
+    wanted.table_schema.fields().iter().filter(is_lacking).map(missing_value).collect()
 }
 
-fn null_of(field: &FieldRef) -> Result<(String, ScalarValue)> {
-    let null = ScalarValue::try_from(field.data_type());
-    let null = null.map_err(|error| Error::compute("make a column of nulls", error))?;
-    Ok((field.name().clone(), null))
+fn missing_value(field: &FieldRef) -> Result<(String, ScalarValue)> {
+    let value = fill_of(field).map_err(|error| Error::compute("fill a missing column", error))?;
+    Ok((field.name().clone(), value))
 }
 
 /// The reader of a finished file, which need not exist any more.

@@ -3,10 +3,11 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use arrow::array::{RecordBatch, new_null_array};
+use arrow::array::RecordBatch;
 use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef};
 use futures::{StreamExt, TryStreamExt};
 use rainstorm_core::batch::record_batch;
+use rainstorm_core::connector::stored_columns::filled;
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Compression, CsvStyle, Encoder, Format, ParquetFile};
 
@@ -77,14 +78,15 @@ impl ParquetCopy {
         Ok(copied)
     }
 
-    /// Fills the columns that the rows lack with NULL.
+    /// Fills the columns that the rows lack. The files that have such a column record its fill.
     fn widened(&self, rows: &RecordBatch) -> Result<RecordBatch> {
-        let column = |field: &FieldRef| {
-            let nulls = || new_null_array(field.data_type(), rows.num_rows());
-            rows.column_by_name(field.name()).map_or_else(nulls, Arc::clone)
+        let column = |field: &FieldRef| match rows.column_by_name(field.name()) {
+            Some(column) => Ok(Arc::clone(column)),
+            None => Ok(filled(field, rows.num_rows())?),
         };
-        let columns = self.schema.fields().iter().map(column).collect();
-        record_batch(Arc::clone(&self.schema), columns, rows.num_rows())
+        let columns = self.schema.fields().iter().map(column).collect::<Result<_, _>>();
+        columns
+            .and_then(|columns| record_batch(Arc::clone(&self.schema), columns, rows.num_rows()))
             .map_err(|error| Error::compute("compact the rows of a file", error))
     }
 

@@ -5,9 +5,10 @@
 
 use std::sync::Arc;
 
-use arrow::array::{RecordBatch, new_null_array};
+use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, FieldRef, Fields, Schema, SchemaRef};
 use futures::{StreamExt, stream};
+use rainstorm_core::connector::stored_columns::{filled, is_widening};
 use rainstorm_core::connector::{Read, SplitReader};
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::{Error, OperatorId, Result};
@@ -47,7 +48,8 @@ impl<'a> Inputs<'a> {
         for name in names {
             let Some(file) = Opened::new(root, name).await? else { return Ok(None) };
             let columns = if table.options.format == Format::Parquet {
-                let columns = declared_columns(&parquet::columns(&file).await?, &all);
+                let columns =
+                    declared_columns(&parquet::columns(&file).await?, &all, &table.dropped);
                 columns.filter(|it| table.key.iter().chain(&[0]).all(|key| it.contains(key)))
             } else {
                 has_declared_fields(table, &file).await?.then(|| (0..stored).collect())
@@ -68,7 +70,7 @@ impl<'a> Inputs<'a> {
         Ok(Some(Self { table, root, files, schema }))
     }
 
-    /// Starts reading a file. Columns that it lacks are NULL.
+    /// Starts reading a file. Columns that it lacks have their fill.
     pub async fn read(&self, index: usize) -> Result<Batches<'_>> {
         let ((name, columns), table) = (&self.files[index], self.table);
         let has_sequence = self.schema.fields().len() > table.stored.fields().len();
@@ -106,17 +108,17 @@ impl<'a> Inputs<'a> {
 
     fn completed(&self, rows: &RecordBatch, columns: &[usize]) -> Result<RecordBatch> {
         let column = |(index, field): (usize, &FieldRef)| match columns.binary_search(&index) {
-            Ok(place) => Arc::clone(rows.column(place)),
-            Err(_) => new_null_array(field.data_type(), rows.num_rows()),
+            Ok(place) => Ok(Arc::clone(rows.column(place))),
+            Err(_) => filled(field, rows.num_rows()).map_err(|error| failed(error.into())),
         };
-        let columns = self.schema.fields().iter().enumerate().map(column).collect();
+        let columns = self.schema.fields().iter().enumerate().map(column).collect::<Result<_>>()?;
         RecordBatch::try_new(Arc::clone(&self.schema), columns).map_err(failed)
     }
 }
 
 /// Returns the sorted indices of a Parquet file's columns among the declared ones, or `None` unless
-/// all are declared with their types.
-fn declared_columns(found: &Fields, declared: &Fields) -> Option<Vec<usize>> {
+/// all are dropped, or declared with their types or wider ones.
+fn declared_columns(found: &Fields, declared: &Fields, dropped: &[String]) -> Option<Vec<usize>> {
     let plain = |field: &FieldRef| -> DataType { without_views(field).data_type().clone() };
     let index = |field: &FieldRef| {
         let (index, same) = declared.find(field.name())?;
@@ -125,11 +127,12 @@ fn declared_columns(found: &Fields, declared: &Fields) -> Option<Vec<usize>> {
             (DataType::Interval(_), DataType::Struct(parts)) => {
                 parts.iter().map(|part| part.name().as_str()).eq(["months", "days", "nanoseconds"])
             }
-            _ => plain(same) == plain(field),
+            (to, from) => plain(same) == plain(field) || is_widening(from, to),
         };
         is_same.then_some(index)
     };
-    let mut indices = found.iter().map(index).collect::<Option<Vec<_>>>()?;
+    let kept = found.iter().filter(|field| !dropped.contains(field.name()));
+    let mut indices = kept.map(index).collect::<Option<Vec<_>>>()?;
     indices.sort_unstable();
     Some(indices)
 }

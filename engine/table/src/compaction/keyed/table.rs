@@ -7,6 +7,7 @@ use arrow::datatypes::{DataType, FieldRef, SchemaRef};
 use arrow::row::{RowConverter, SortField};
 use rainstorm_core::Result;
 use rainstorm_core::connector::options::has_order_columns;
+use rainstorm_core::connector::stored_columns::dropped_ids;
 use rainstorm_core::connector::{ConnectorContext, SourceRef, Split};
 use rainstorm_core::graph::{SinkSpec, SinkTarget, SourceSpec};
 use rainstorm_core::hash::hash_bytes;
@@ -38,6 +39,8 @@ pub struct KeyedTable {
     pub key_names: Vec<String>,
     /// See [`column_hashes`].
     pub column_hashes: BTreeSet<u32>,
+    /// The ids of the columns that ALTER TABLE has dropped.
+    pub(super) dropped: Vec<String>,
     partition_by: Vec<FieldRef>,
     pub context: ConnectorContext,
     pub file_source: FileSource,
@@ -86,6 +89,7 @@ impl KeyedTable {
             stored: Arc::new(spec.schema.project(&stored).ok()?),
             key: primary_key.iter().filter_map(place).collect(),
             key_names: key_names(spec),
+            dropped: dropped_ids(&spec.schema),
             partition_by: partition_by.iter().map(|it| Arc::clone(&fields[*it])).collect(),
             context: context.clone(),
             file_source,
