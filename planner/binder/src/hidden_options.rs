@@ -130,6 +130,7 @@ pub fn decode(table: &mut TableDefinition) -> Result<(), String> {
     hidden.read("mutable", &mut attributes.is_mutable)?;
     hidden.read("indexes", &mut attributes.indexes)?;
     hidden.read("dropped columns", &mut attributes.dropped_columns)?;
+    hidden.read("stored columns", &mut attributes.stored)?;
     hidden.read("pins", &mut attributes.pins)?;
     hidden.read("visible columns", &mut attributes.visible_columns)?;
     hidden.read("predecessor", &mut attributes.predecessor)?;
@@ -145,6 +146,7 @@ pub fn encode(table: &TableDefinition) -> TableDefinition {
     hidden.write("mutable", &attributes.is_mutable);
     hidden.write("indexes", &attributes.indexes);
     hidden.write("dropped columns", &attributes.dropped_columns);
+    hidden.write("stored columns", &attributes.stored);
     hidden.write("pins", &attributes.pins);
     hidden.write("visible columns", &attributes.visible_columns);
     hidden.write("predecessor", &attributes.predecessor);

@@ -22,11 +22,11 @@ pub use self::definition::{
     ColumnKind, Constraints, Declarations, Deferral, Draft, DroppedTable, ExternalCatalog,
     ExternalTables, ForeignKey, FunctionDefinition, GenerationId, Identity, Index,
     IndexDeclaration, IndexOrder, KeyValue, Layout, Materialization, MaterializedView, Metadata,
-    Mirror, NextLayout, Obstacles, OnError, PinnedColumns, ROW_ID, ReferentialAction, Relation,
-    RelationKind, RenamedInput, Sequence, SequenceOptions, SharedSource, SinkTarget,
-    TableDefinition, TableKind, Uniqueness, ViewDefinition, ViewDetails, Waiting,
-    convert_for_target, default_clauses, has_upserts, lines_sink_of, metadata_sql, sink_of,
-    stored_sink_of, text_sql, undeclared,
+    Mirror, NewNames, NextLayout, Obstacles, OnError, PinnedColumns, ROW_ID, ReferentialAction,
+    Relation, RelationKind, RenamedInput, Sequence, SequenceOptions, SharedSource, SinkTarget,
+    StoredColumn, TableDefinition, TableKind, TargetInstance, Uniqueness, ViewDefinition,
+    ViewDetails, Waiting, convert_for_target, default_clauses, has_upserts, lines_sink_of,
+    metadata_sql, rename_columns_in, sink_of, stored_sink_of, text_sql, undeclared,
 };
 pub use self::names::{
     DATABASE, DEFAULT_CATALOG, DEFAULT_DATABASE, PUBLIC, SYSTEM_SCHEMAS, full_name, is_public,

@@ -84,7 +84,10 @@ pub struct Attributes {
     /// Its indexes, oldest first.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub indexes: Vec<Index>,
-    /// The columns that it has lost, and that its files may still have.
+    /// How its columns are stored, by their names. A column without an entry has its name as its id.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty")]
+    pub stored: BTreeMap<String, super::StoredColumn>,
+    /// The ids of the columns that it has lost, and that its files may still have.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub dropped_columns: Vec<String>,
     /// The columns that its older materialized views see.

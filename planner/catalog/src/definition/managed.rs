@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, MONITOR_INTERVAL};
+use rainstorm_core::connector::stored_columns::recorded_fill;
 use rainstorm_core::connector::timeline::{
     DIRECTORY, Definition, ManagedScan, Reads, is_managed_directory,
 };
@@ -101,7 +102,7 @@ impl TableDefinition {
             nullable: field.is_nullable(),
             ..undeclared(field.name(), field.data_type().clone())
         });
-        Self {
+        let mut table = Self {
             name: relation.name.clone(),
             columns: columns.collect(),
             primary_key: names(&relation.key),
@@ -109,7 +110,16 @@ impl TableDefinition {
             connector: DEFAULT_CONNECTOR.to_owned(),
             options: relation.options.clone(),
             ..Self::default()
+        };
+        for field in fields {
+            table.set_fill(field.name(), recorded_fill(field).map(str::to_owned));
         }
+        table
+    }
+
+    /// Returns whether its rows are posted to a log, as those of an `http` table are.
+    pub fn is_log(&self) -> bool {
+        self.implementation().is_some_and(|connector| connector.log_directory().is_some())
     }
 
     /// Returns the table with the mark of its scan. Unless that reads lines, the table has plain rows.

@@ -52,17 +52,25 @@ impl MaterializedView {
         Some(Self { table: Arc::clone(table), query, record })
     }
 
+    /// Returns the view with each text of its query changed by `rewrite`.
+    pub fn with_texts<E>(&self, rewrite: impl Fn(&str) -> Result<String, E>) -> Result<Self, E> {
+        let mut table = TableDefinition::clone(&self.table);
+        table.rewrite_next_layout(&rewrite)?;
+        let record =
+            Materialization { select: rewrite(&self.record.select)?, ..self.record.clone() };
+        Ok(Self::new(table, rewrite(&self.query)?, record))
+    }
+
     /// Returns the view after an object that it uses has been renamed. `rewrite` changes a query.
     pub fn with_renamed_input<E>(
         &self,
         (from, to): (&str, &str),
         rewrite: impl Fn(&str) -> Result<String, E>,
     ) -> Result<Self, E> {
-        let (mut table, mut record) = (TableDefinition::clone(&self.table), self.record.clone());
+        let Self { table, query, mut record } = self.with_texts(rewrite)?;
+        let mut table = Arc::unwrap_or_clone(table);
         let names = record.relations.iter_mut().chain(&mut record.followed);
         names.filter(|name| *name == from).for_each(|name| to.clone_into(name));
-        record.select = rewrite(&record.select)?;
-        table.rewrite_next_layout(&rewrite)?;
         if let Some(mut target) = table.sink_target() {
             if target.input == from {
                 to.clone_into(&mut target.input);
@@ -76,7 +84,7 @@ impl MaterializedView {
             let (from, to) = (from.to_owned(), to.to_owned());
             view.renamed_inputs.push(RenamedInput { build: record.build, from, to });
         });
-        Ok(Self::new(table, rewrite(&self.query)?, record))
+        Ok(Self::new(table, query, record))
     }
 }
 

@@ -1,6 +1,7 @@
-//! The definitions of tables, views and SQL functions.
+//! The definitions of tables and their columns.
 
 mod attributes;
+mod column_ids;
 mod declarations;
 pub(crate) mod dropped;
 pub(crate) mod errors;
@@ -12,6 +13,7 @@ mod metadata;
 mod mirrors;
 mod obstacles;
 mod pins;
+mod relations;
 mod sequences;
 mod sink_spec;
 mod sinks;
@@ -24,20 +26,21 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef, TimeUnit};
 use rainstorm_core::Opaque;
-use rainstorm_core::connector::timeline::{ManagedScan, Reads};
+use rainstorm_core::connector::stored_columns::is_widening;
+use rainstorm_core::connector::timeline::{ManagedScan, Reads, is_managed_directory};
 use rainstorm_core::connector::{
     CHANGELOG_COLUMN, CHANGELOG_MODE, Connector, DEAD_LETTER_TABLE, ErrorPolicy, ORDER_COLUMNS,
     SourceMode, TableOptions, capabilities, dialect_of, supplies_positions,
 };
 use rainstorm_core::graph::ScanRequest;
 use rainstorm_core::postgres::label::Label;
-use rainstorm_core::python::PythonFunction;
 use rainstorm_core::semantics::{Dialect, Semantics, SemanticsVersion};
-use rainstorm_core::sql_type::SqlType;
+use rainstorm_core::sql_type::{SqlType, stored_digits};
 use rainstorm_core::time::{Zone, instant_type, without_instants};
-use sqlparser::ast::{Expr, Query};
+use sqlparser::ast::Expr;
 
 pub use self::attributes::{Attributes, Constraints, Identity, Index, TableKind, Uniqueness};
+pub use self::column_ids::{NewNames, StoredColumn, rename_columns_in};
 pub use self::declarations::{
     ColumnDeclaration, Declarations, Deferral, ForeignKey, IndexDeclaration, IndexOrder,
     ReferentialAction,
@@ -53,13 +56,13 @@ pub(crate) use self::mirrors::OWN_TABLE;
 pub use self::mirrors::{GenerationId, Mirror, OnError, SharedSource};
 pub use self::obstacles::{Obstacles, Waiting};
 pub use self::pins::PinnedColumns;
+pub use self::relations::{FunctionDefinition, Relation, RelationKind, ViewDefinition};
 pub use self::sequences::{Sequence, SequenceOptions};
 pub use self::sink_spec::{lines_sink_of, sink_of, stored_sink_of};
-pub use self::sinks::{AddedColumn, SinkTarget, convert_for_target};
+pub use self::sinks::{AddedColumn, SinkTarget, TargetInstance, convert_for_target};
 pub use self::sql::{default_clauses, metadata_sql, text_sql};
 pub use self::table_source::CatalogTable;
 pub use self::versions::Draft;
-use crate::syntax::pin::Pin;
 
 /// The definition of a table: its columns, its connector and the connector's options.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -175,7 +178,8 @@ impl TableDefinition {
     /// Returns the schema of the columns that the connector reads or writes.
     #[must_use]
     pub fn physical_schema(&self) -> SchemaRef {
-        Arc::new(Schema::new(self.physical_columns().map(Column::field).collect::<Vec<_>>()))
+        let fields = self.physical_columns().map(|column| self.field_of(column));
+        Arc::new(Schema::new(fields.collect::<Vec<_>>()))
     }
 
     /// Returns the schema that queries see: all columns.
@@ -326,15 +330,14 @@ impl TableDefinition {
         table
     }
 
-    /// Returns the table with microseconds in the timestamps that it reads from text, if they must be rounded
-    /// to their declared precision. Decoders truncate, but the dialect `postgres` rounds.
+    /// Returns the table with microseconds in the timestamps that it reads from text, if it reads text.
+    /// Decoders truncate, but the dialect `postgres` rounds.
     pub fn with_unrounded_times(&self) -> Option<Self> {
         let is_text = |format: &String| ["csv", "json"].iter().any(|name| format.ends_with(name));
         let mut formats = self.options.iter().filter(|(key, _)| key.ends_with("format"));
-        let reads_text = self
-            .managed()
-            .map_or_else(|| formats.any(|(_, format)| is_text(format)), |own| own.is_log);
-        (reads_text && self.dialect() == Dialect::Postgres).then_some(())?;
+        let is_managed = self.options.get("path").is_some_and(|path| is_managed_directory(path));
+        (self.is_log() || !is_managed && formats.any(|(_, format)| is_text(format)))
+            .then_some(())?;
         let mut table = self.clone();
         for column in table.columns.iter_mut().filter(|column| column.kind == ColumnKind::Physical)
         {
@@ -379,6 +382,14 @@ impl Column {
         Self { sql_type: SqlType::of_exact_sql(sql, &data_type), ..undeclared(name, data_type) }
     }
 
+    /// Returns whether another column has a different type that holds all values of this one.
+    pub fn is_narrower_than(&self, other: &Self) -> bool {
+        let digits = |column: &Self| column.sql_type.digits().or(stored_digits(&column.data_type));
+        let has_more_digits = self.sql_type.is_timestamp() && digits(self) < digits(other);
+        is_widening(&self.data_type, &other.data_type)
+            || self.data_type == other.data_type && has_more_digits
+    }
+
     /// Returns its type as DESCRIBE and messages show it.
     pub fn type_sql(&self) -> String {
         self.sql_type.sql(&self.data_type)
@@ -397,118 +408,5 @@ impl Column {
     #[doc(hidden)]
     pub fn field(&self) -> Field {
         Field::new(&self.name, self.data_type.clone(), self.nullable)
-    }
-}
-
-/// The definition of a view.
-#[derive(Debug, Clone, PartialEq)]
-pub struct ViewDefinition {
-    /// The name as declared.
-    pub name: String,
-    /// The column names. If empty, the query's column names are used.
-    pub columns: Vec<String>,
-    /// The query as written. Its names are resolved each time the view is used. Its `settings`
-    /// hold the view's dialect and time zone, unless these are the default and UTC.
-    pub query: Opaque<Query>,
-    /// The query's text.
-    pub query_sql: String,
-    /// Whether the view is dropped when its session ends.
-    pub temporary: bool,
-    /// COMMENT.
-    pub comment: Option<String>,
-}
-
-impl ViewDefinition {
-    #[doc(hidden)]
-    pub fn is_postgres(&self) -> bool {
-        self.pin().dialect == Some(Dialect::Postgres)
-    }
-
-    /// Returns the dialect and the time zone that it was created with.
-    #[doc(hidden)]
-    pub fn pin(&self) -> Pin {
-        Pin::of_query(&self.query).unwrap_or(Pin::IMPLICIT)
-    }
-}
-
-/// The definition of a SQL function, which is inlined at each call.
-#[derive(Debug, Clone, PartialEq)]
-pub struct FunctionDefinition {
-    /// The name as declared.
-    pub name: String,
-    /// Names and types of the arguments.
-    pub args: Vec<(String, DataType)>,
-    /// The type of the result.
-    pub return_type: DataType,
-    /// The expression that computes the result. Calls of other SQL functions are already inlined,
-    /// so dropping those does not affect this function. A call around it names the function's
-    /// dialect and time zone, unless these are the default and UTC.
-    pub body: Opaque<Expr>,
-    /// Whether the function is dropped when its session ends.
-    pub temporary: bool,
-    /// Present if it is written in Python. It is then called and not inlined, and its body is NULL.
-    pub python: Option<Arc<PythonFunction>>,
-}
-
-impl FunctionDefinition {
-    /// Returns the dialect and the time zone that it was created with, and its body without them.
-    pub fn pinned_body(&self) -> (Pin, &Expr) {
-        Pin::of_expr(&self.body).unwrap_or((Pin::IMPLICIT, &self.body))
-    }
-}
-
-/// A table or a view. They share one namespace.
-#[derive(Debug, Clone, PartialEq)]
-pub enum Relation {
-    /// A table, or a [materialized view](TableDefinition::materialization).
-    Table(Arc<TableDefinition>),
-    /// A view.
-    View(Arc<ViewDefinition>),
-}
-
-/// The kind of a relation, with its definition.
-#[derive(Debug)]
-pub enum RelationKind<'a> {
-    Table(&'a Arc<TableDefinition>),
-    View(&'a Arc<ViewDefinition>),
-    MaterializedView(Box<MaterializedView>),
-}
-
-impl RelationKind<'_> {
-    /// Returns the name of the kind, for messages.
-    pub fn name(&self) -> &'static str {
-        match self {
-            Self::Table(table) => table.kind_of_holder().unwrap_or("table"),
-            Self::View(_) => "view",
-            Self::MaterializedView(view) => view.table.kind_of_view(),
-        }
-    }
-}
-
-impl Relation {
-    /// Tells tables, views and materialized views apart.
-    pub fn kind(&self) -> RelationKind<'_> {
-        match self {
-            Self::Table(table) => MaterializedView::of(table)
-                .map(Box::new)
-                .map_or(RelationKind::Table(table), RelationKind::MaterializedView),
-            Self::View(view) => RelationKind::View(view),
-        }
-    }
-
-    pub fn is_temporary(&self) -> bool {
-        match self {
-            Self::Table(table) => table.temporary,
-            Self::View(view) => view.temporary,
-        }
-    }
-
-    /// Returns the name as declared.
-    #[must_use]
-    pub fn name(&self) -> &str {
-        match self {
-            Self::Table(table) => &table.name,
-            Self::View(view) => &view.name,
-        }
     }
 }

@@ -64,7 +64,7 @@ fn described_sink_of(
             primary_key: options.primary_key,
         },
         // Use the table's schema, which may be NOT NULL where the query's is nullable.
-        schema: options.table_schema,
+        schema: table.stored_schema(),
         changelog: ChangelogMode::AppendOnly,
         upsert_key: None,
     }

@@ -32,12 +32,36 @@ pub struct SinkTarget {
     /// The columns that it has [gained](crate::objects), after those of the sink.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub added: Vec<AddedColumn>,
+    /// The names in the input of the columns that have been renamed there, by their names in the sink.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub renamed: BTreeMap<String, String>,
+    /// Identifies the table that has all its rows, once the server has been asked.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub instance: Option<TargetInstance>,
     /// Whether a new build replaces the rows that the earlier ones have written.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub replaces_rows: bool,
     /// Whether its times lose their microseconds, because the target's format has none.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub has_millis: bool,
+}
+
+/// What tells the table of a sink from another with the same name.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct TargetInstance {
+    pub ids: Vec<String>,
+    pub history: Option<String>,
+}
+
+impl TargetInstance {
+    /// Returns whether a later description is of a table that may lack the rows of this one.
+    pub fn is_replaced_by(&self, later: &Self) -> bool {
+        let has_other_ids =
+            !self.ids.is_empty() && !self.ids.iter().any(|id| later.ids.contains(id));
+        has_other_ids && !later.ids.is_empty()
+            || self.history.is_some() && self.history != later.history
+    }
 }
 
 /// A column that a sink has gained. It is stored as its name and its declared type.
@@ -133,6 +157,22 @@ impl TableDefinition {
         self.kind = TableKind::Sink { view: Arc::clone(view), target: Arc::new(target.clone()) };
     }
 
+    /// Returns a sink after a column of a table has been renamed. Its own columns keep their names.
+    #[must_use]
+    pub fn with_renamed_input_column(&self, table: &str, from: &str, to: &str) -> Self {
+        let mut sink = self.clone();
+        let Some(mut target) = self.sink_target().filter(|target| target.input == table) else {
+            return sink;
+        };
+        let columns = target.table_of(self).columns;
+        if let Some(own) = columns.into_iter().find(|own| target.input_column(&own.name) == from) {
+            target.renamed.insert(own.name, to.to_owned());
+            target.renamed.retain(|own, in_input| own != in_input);
+            sink.set_sink_target(&target);
+        }
+        sink
+    }
+
     /// Returns whether it is the table into which the job of a sink inserts.
     pub fn is_sink_output(&self) -> bool {
         self.kind == TableKind::SinkOutput
@@ -152,6 +192,11 @@ pub fn convert_for_target(column: &mut Column, has_millis: bool) {
 }
 
 impl SinkTarget {
+    /// Returns the name in the input of one of the sink's columns.
+    pub fn input_column<'a>(&'a self, own: &'a str) -> &'a str {
+        self.renamed.get(own).map_or(own, String::as_str)
+    }
+
     /// Returns the table into which the job of a sink inserts.
     pub fn table_of(&self, sink: &TableDefinition) -> TableDefinition {
         let mut table = TableDefinition {

@@ -11,7 +11,7 @@ use rainstorm_core::wording::identifier_sql;
 
 use super::Catalog;
 use crate::definition::{
-    ExternalCatalog, Materialization, Relation, SinkTarget, TableDefinition, TableKind,
+    Column, ExternalCatalog, Materialization, Relation, SinkTarget, TableDefinition, TableKind,
 };
 
 /// The bounds of the interval at which a view looks for the commits of its tables.
@@ -136,10 +136,22 @@ impl TableDefinition {
         table.attributes.visible_columns.clone_from(&later.attributes.visible_columns);
         let names =
             |table: &Self| table.columns.iter().map(|it| it.name.clone()).collect::<Vec<_>>();
-        if names(self) != names(later) {
+        if names(self) != names(later) || self.is_narrower_than(later) {
             table.columns.clone_from(&later.columns);
+            table.attributes.stored.clone_from(&later.attributes.stored);
         }
         table
+    }
+
+    /// Returns whether one of its columns has a wider type in a later definition.
+    fn is_narrower_than(&self, later: &Self) -> bool {
+        let is_wider = |column: &Column| {
+            later
+                .columns
+                .iter()
+                .any(|wider| wider.name == column.name && column.is_narrower_than(wider))
+        };
+        self.columns.iter().any(is_wider)
     }
 
     /// Takes the watermark's expression and options from a later definition, if that has the same event time.
@@ -185,7 +197,11 @@ impl TableDefinition {
                 updated.put_relation(relation.clone());
             }
             let Some(earlier) = earlier else { continue };
-            let mut table = if is_widened || later.managed().is_none() {
+            // The query of the job has the names that the columns had when it was submitted.
+            let later =
+                &if is_target(later) { Self::clone(later) } else { later.named_as_in(earlier) };
+            let follows_types = self.is_sink() && earlier.is_narrower_than(later);
+            let mut table = if is_widened || follows_types || later.managed().is_none() {
                 earlier.updated_by(later)
             } else {
                 Self::clone(earlier)
@@ -206,7 +222,12 @@ impl SinkTarget {
         if let Some(mut input) =
             definitions.input_of(sink).filter(|_| !self.added.is_empty()).cloned()
         {
-            let names: Vec<_> = self.table_of(sink).columns.into_iter().map(|it| it.name).collect();
+            let names: Vec<_> = self
+                .table_of(sink)
+                .columns
+                .iter()
+                .map(|own| self.input_column(&own.name).to_owned())
+                .collect();
             Arc::make_mut(&mut input).attributes.visible_columns = Some(names);
             definitions.put_relation(Relation::Table(input));
         }
