@@ -286,12 +286,12 @@ pub struct Subscription {
 }
 
 impl Subscription {
-    /// Returns the columns of the result that come from the relation.
+    /// Returns the columns of the result that come from the relation, as that stores them.
     #[doc(hidden)]
     #[must_use]
-    pub fn columns(&self) -> &[arrow::datatypes::FieldRef] {
+    pub fn columns(&self) -> arrow::datatypes::Fields {
         let fields = self.schema.fields();
-        &fields[2..fields.len() - usize::from(self.options.has_position)]
+        self.view.stored_fields(&fields[2..fields.len() - usize::from(self.options.has_position)])
     }
 }
 

@@ -52,12 +52,26 @@ impl Binder<'_> {
     }
 }
 
-/// Leaves only the columns of a table that the query sees.
-pub(super) fn visible(
+/// Gives the scan of a table the columns that the query sees, unless it has them.
+pub(super) fn with_names(
     table: &TableDefinition,
     source: Arc<dyn TableSource>,
 ) -> Result<Arc<dyn TableSource>> {
-    let columns = table.visible_columns().into_iter().map(|column| physical(&column.name));
+    if table.hides_columns() || table.has_renamed_columns() {
+        visible(table, source)
+    } else {
+        Ok(source)
+    }
+}
+
+/// Leaves only the columns of a table that the query sees, and names them.
+fn visible(table: &TableDefinition, source: Arc<dyn TableSource>) -> Result<Arc<dyn TableSource>> {
+    let columns =
+        table.visible_columns().into_iter().map(|column| match table.id_of(&column.name) {
+            id if id == column.name => physical(id),
+            id => physical(id)
+                .alias_qualified(Some(TableReference::bare(table.name.as_str())), &column.name),
+        });
     projected(table, source, columns)
 }
 

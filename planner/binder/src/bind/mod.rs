@@ -34,6 +34,7 @@ mod ties;
 mod time_zones;
 mod unnest;
 mod values;
+mod view;
 mod watermark;
 mod window_table;
 
@@ -52,19 +53,18 @@ use datafusion::logical_expr::planner::{
     ContextProvider, ExprPlanner, RelationPlanner, TypePlanner,
 };
 use datafusion::logical_expr::{
-    AggregateUDF, Expr, HigherOrderUDF, LogicalPlan, LogicalPlanBuilder, ScalarUDF, TableSource,
-    WindowUDF,
+    AggregateUDF, Expr, HigherOrderUDF, LogicalPlan, ScalarUDF, TableSource, WindowUDF,
 };
 use datafusion::sql::planner::{PlannerContext, SqlToRel};
 use rainstorm_catalog::{Relation, RelationKind, ViewDefinition};
 use rainstorm_core::semantics::Semantics;
 use rainstorm_core::time::Zone;
 use rainstorm_functions::{Registry, WRAPPING_SUM, function_for, with_new_call_number};
-use rainstorm_parser::error::{SqlError, SqlErrorCode, ViewError, fail};
+use rainstorm_parser::error::fail;
 use rainstorm_parser::parse::FlinkTypePlanner;
 use rainstorm_parser::settings::{Overflow, RuntimeMode};
 use rainstorm_parser::visit::check_cancelled;
-use sqlparser::ast::{Expr as SqlExpr, Query, Spanned, Statement};
+use sqlparser::ast::{Expr as SqlExpr, Query, Statement};
 
 pub use self::changelog::{counts_copies, normalizes};
 pub use self::dates::{corrected_call, name_of, second_literal};
@@ -75,7 +75,6 @@ pub use self::metadata::with_declared_digits;
 pub use self::pinned::PinnedExpression;
 use self::pinned::PinnedFunctions;
 pub use self::probe::Probes;
-use self::relation::PlannedRelation;
 use self::staged::StagedFunctions;
 pub use self::staged::{StagedExpression, TypedStep};
 pub use self::ties::{Found, Position, schemas_of};
@@ -85,7 +84,7 @@ use crate::context::QueryContext;
 use crate::options::options;
 use crate::privileges;
 use crate::python::PythonCall;
-use crate::resolve::{check_expanded_size, resolve_query, rewrite_json};
+use crate::resolve::{check_expanded_size, rewrite_json};
 use crate::stream::{Pinned, WINDOW_COLUMNS, plan_of};
 use crate::system_tables::followed;
 
@@ -308,69 +307,6 @@ impl<'a> Binder<'a> {
         self.staged.stage(self.context, &mut expr);
         SqlToRel::new(self).sql_to_expr(expr, schema, &mut context)
     }
-
-    /// Binds a part of the query with other semantics, and marks it for the analyzer.
-    fn pinned_plan(
-        &self,
-        semantics: Semantics,
-        bind: impl FnOnce(&Binder<'_>) -> Result<LogicalPlan>,
-    ) -> Result<LogicalPlan> {
-        let session = &self.context.session.with_semantics(semantics);
-        let binder = Binder::new(QueryContext { session, ..self.context });
-        let binder = Binder {
-            open_views: self.open_views.clone(),
-            follows: self.follows,
-            scans: self.scans,
-            versioned: self.versioned.clone(),
-            ..binder
-        };
-        Ok(plan_of(Pinned { input: bind(&binder)?, semantics }))
-    }
-
-    fn view(&self, view: &ViewDefinition) -> Result<Arc<dyn TableSource>> {
-        let name = view.name.clone();
-        if self.open_views.borrow().contains(&name) {
-            let message = format!("view '{name}' refers to itself");
-            let span = view.query.span();
-            return Err(fail(SqlError::at(SqlErrorCode::InvalidStatement, span, message)));
-        }
-        self.open_views.borrow_mut().push(name);
-        let plan =
-            barrier::with_barrier(view, &self.context.session.settings, || self.view_plan(view));
-        self.open_views.borrow_mut().pop();
-        Ok(Arc::new(PlannedRelation::new(plan?)))
-    }
-
-    fn view_plan(&self, view: &ViewDefinition) -> Result<LogicalPlan> {
-        let outer = self.context.session.settings.semantics();
-        let semantics = view.pin().within(outer);
-        if semantics != outer {
-            return self.pinned_plan(semantics, |binder| binder.view_plan(view));
-        }
-        let _owner = privileges::as_owner_of(view);
-        let in_view = |cause| fail(ViewError { view: view.name.clone(), cause });
-        let context = QueryContext { base_directory: None, ..self.context };
-        let query = Query { settings: None, ..(*view.query).clone() };
-        let resolved = resolve_query(context, &query).map_err(fail).map_err(in_view)?;
-        let plan = self.query(&resolved).map_err(in_view)?;
-        if view.columns.is_empty() {
-            return Ok(plan);
-        }
-        let columns = plan.schema().columns();
-        if columns.len() != view.columns.len() {
-            return plan_err!(
-                "view '{}' names {} columns, but its query has {}",
-                view.name,
-                view.columns.len(),
-                columns.len()
-            );
-        }
-        let renamed = columns
-            .into_iter()
-            .zip(&view.columns)
-            .map(|(column, name)| Expr::Column(column).alias(name));
-        LogicalPlanBuilder::from(plan).project(renamed)?.build()
-    }
 }
 
 /// Returns the planners for syntax that maps to functions, with ours first.
@@ -403,11 +339,7 @@ impl ContextProvider for Binder<'_> {
                 crate::infer::examine_declared(table, &self.hint.options());
                 let logs = followed(table).filter(|_| self.follows);
                 let source = self.table_in_dialect(&logs.unwrap_or_else(|| self.marked(table)))?;
-                if table.hides_columns() {
-                    materialized::visible(table, source)
-                } else {
-                    Ok(source)
-                }
+                materialized::with_names(table, source)
             }
             Some(RelationKind::View(view)) => self.view(view),
             None => {
@@ -419,7 +351,7 @@ impl ContextProvider for Binder<'_> {
                     privileges::check_external(sqlparser::tokenizer::Span::empty())
                         .map_err(fail)?;
                 }
-                self.table_in_dialect(&table)
+                materialized::with_names(&table, self.table_in_dialect(&table)?)
             }
         }
     }

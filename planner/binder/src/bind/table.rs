@@ -23,6 +23,7 @@ impl Binder<'_> {
         &self,
         table: &Arc<TableDefinition>,
     ) -> Result<Arc<dyn TableSource>> {
+        let table = &table.by_ids();
         let semantics = Semantics { dialect: table.dialect(), ..self.context.semantics() };
         if semantics == self.context.semantics() || table.expressions().all(needs_no_pin) {
             return self.table(table);
@@ -58,9 +59,11 @@ impl Binder<'_> {
         let table = self.with_snapshots(table);
         let table = &self.as_scanned(table.seen_with(self.context.semantics()))?;
         // The rows of a log were rounded when they were posted.
-        let rounds =
-            self.context.semantics().version >= SemanticsVersion::V5 && table.managed().is_none();
-        let unrounded = table.with_unrounded_times().filter(|_| rounds);
+        let rounds = self.context.is_postgres()
+            && self.context.semantics().version >= SemanticsVersion::V5
+            && table.scan_mark().is_none()
+            && !table.is_log();
+        let unrounded = rounds.then(|| table.with_unrounded_times()).flatten();
         let read = Arc::new(unrounded.as_ref().unwrap_or(table).for_source().map_err(fail)?);
         let lines = read.ordered_lines().map(Arc::new);
         let source = Arc::new(CatalogTable::new(Arc::clone(lines.as_ref().unwrap_or(&read))));

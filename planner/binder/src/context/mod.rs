@@ -2,6 +2,7 @@
 
 pub mod client;
 mod search_path;
+pub mod shadowing;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

@@ -14,6 +14,7 @@ use std::sync::Arc;
 
 use rainstorm_core::connector::files::{DEFAULT_CONNECTOR, InferredTable};
 use rainstorm_core::connector::inference::{CONNECTOR, PRIMARY_KEY, column_lookup};
+use rainstorm_core::connector::timeline::DIRECTORY;
 use rainstorm_core::connector::{CHANGELOG_COLUMN, DIALECT, OptionSubject, capabilities};
 use rainstorm_core::semantics::Dialect;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
@@ -32,7 +33,8 @@ pub use self::scope::{DELTA_JOINS, FILTERS_ABOVE_STATE, TableSample};
 #[doc(hidden)]
 pub use self::scope::{
     EXTREME_FILTERS, RANKED_BUCKETS, choose, choose_by_samples, dropped_table, estimate,
-    is_written_by_jobs, list_catalog, note_written, remote_tables, rows, sample, take_external,
+    is_written_by_jobs, list_catalog, may_move, note_written, remote_tables, rows, sample,
+    take_external,
 };
 pub use self::scope::{Inference, InferenceScope};
 #[doc(hidden)]
@@ -101,6 +103,7 @@ pub fn file_table(
     }
     table = table.with_options(hint);
     add_columns(&mut table, hint, name.span)?;
+    name_as_owner(context.session, &mut table);
     check_options(&table, hint, &[], name.span)?;
     if file_columns == FileColumns::Offered {
         add_file_columns(&mut table);
@@ -269,4 +272,42 @@ fn column(name: &str, declared: &str, span: Span) -> Result<Column, SqlError> {
         return Err(error.with_help("declare the other columns in CREATE TABLE"));
     };
     Ok(Column::declared_as(name, declared, data_type))
+}
+
+/// Replaces the ids that were inferred from the files of a managed table with that table's columns.
+pub fn name_as_owner(session: &Session, table: &mut TableDefinition) {
+    let Some(owner) = owner_of_files(session, table) else { return };
+    let mut inferred = std::mem::take(&mut table.columns);
+    inferred.retain(|column| !owner.attributes.dropped_columns.contains(&column.name));
+    let missing = owner
+        .physical_columns()
+        .filter(|own| inferred.iter().all(|column| column.name != owner.id_of(&own.name)));
+    let found = inferred.iter().map(|column| owner.column_with_id(&column.name).unwrap_or(column));
+    table.columns =
+        found.chain(missing).map(|column| Column { nullable: true, ..column.clone() }).collect();
+    for name in &mut table.primary_key {
+        *name = owner.name_of(name).to_owned();
+    }
+    if let Some(option) =
+        table.implementation().and_then(rainstorm_core::connector::Connector::added_columns_option)
+    {
+        table
+            .options
+            .extend(owner.options.get(option).map(|added| (option.to_owned(), added.clone())));
+    }
+    table.adopt_ids(owner);
+}
+
+/// Returns the table of the catalog whose files another definition names, if its columns have ids or fills.
+pub fn owner_of_files<'a>(
+    session: &'a Session,
+    table: &TableDefinition,
+) -> Option<&'a Arc<TableDefinition>> {
+    let path = table.options.get("path").filter(|path| path.starts_with(DIRECTORY))?;
+    let owns = |own: &&Arc<TableDefinition>| {
+        let rest = own.options.get("path").and_then(|directory| path.strip_prefix(directory));
+        !own.attributes.stored.is_empty()
+            && rest.is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+    };
+    session.layers().flat_map(rainstorm_catalog::Catalog::tables).find(owns)
 }

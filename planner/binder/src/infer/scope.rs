@@ -126,6 +126,12 @@ pub trait Inference {
         None
     }
 
+    /// Returns whether the rows of a table can move to another directory, because it has no history and no job reads it.
+    #[doc(hidden)]
+    fn may_move(&self, _table: &TableDefinition) -> bool {
+        false
+    }
+
     /// Samples some columns of a managed relation. It may block.
     #[doc(hidden)]
     fn sample(&self, _table: &TableDefinition, _columns: &SchemaRef) -> Option<Arc<TableSample>> {
@@ -269,6 +275,12 @@ pub fn take_external() -> ExternalTables {
 pub fn rows(table: &TableDefinition) -> Option<u64> {
     let declared = table.implementation()?.reading().declared_rows(&table.options);
     declared.or_else(|| with_state(|state| Some(Rc::clone(&state.inference)))?.rows(table))
+}
+
+/// See [`Inference::may_move`].
+pub fn may_move(table: &TableDefinition) -> bool {
+    with_state(|state| Some(Rc::clone(&state.inference)))
+        .is_some_and(|inference| inference.may_move(table))
 }
 
 /// See [`Inference::contents`].

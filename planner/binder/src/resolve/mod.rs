@@ -26,6 +26,7 @@ mod star;
 mod table_function;
 mod types;
 mod unsupported;
+mod uses;
 
 use std::collections::BTreeSet;
 
@@ -47,6 +48,7 @@ pub(crate) use self::desugar::json::rewrite_json;
 pub use self::postgres::{enum_position_sql, sequence_name};
 pub use self::result_types::{in_own_dialect, query_types, view_types};
 pub use self::types::Target;
+pub use self::uses::{NewName, edits_for};
 use crate::context::QueryContext;
 use crate::infer;
 use crate::table_options::check_hint;
@@ -209,6 +211,8 @@ struct Resolver<'a> {
     sequences: Vec<String>,
     /// Whether the paths of the current FROM clause have the metadata of their files.
     file_columns: infer::FileColumns,
+    /// Present if the text of the query is to follow a change of a column.
+    edits: Option<uses::Edits>,
 }
 
 impl<'a> Resolver<'a> {
@@ -224,6 +228,7 @@ impl<'a> Resolver<'a> {
             parameters: Vec::new(),
             sequences: Vec::new(),
             file_columns: infer::FileColumns::Omitted,
+            edits: None,
         }
     }
 

@@ -123,10 +123,13 @@ impl Resolver<'_> {
         name: &mut Ident,
         scope: &Scope<'_>,
     ) -> Option<OutputColumn> {
-        for (level, scope) in scope.chain().enumerate() {
-            match scope.find(&name.value) {
+        for (level, owner) in scope.chain().enumerate() {
+            match owner.find(&name.value) {
                 Match::One(column) => {
                     self.check_level(level, name);
+                    self.edits
+                        .iter_mut()
+                        .for_each(|edits| edits.note_bare(name, column, owner, scope));
                     name.value.clone_from(&column.name);
                     return Some(column.clone());
                 }
@@ -136,7 +139,7 @@ impl Resolver<'_> {
                     self.errors.push(error.with_help(format!("write {}", names.join(" or "))));
                     return None;
                 }
-                Match::None if scope.is_open() => return None,
+                Match::None if owner.is_open() => return None,
                 Match::None => {}
             }
         }
@@ -187,6 +190,7 @@ impl Resolver<'_> {
         }
         if let Some((level, found)) = column {
             self.check_level(level, &names[0]);
+            self.edits.iter_mut().for_each(|edits| edits.note_qualified(&names[0], found));
             names[0].value.clone_from(&found.name);
             let found = self.fields(&found.name, found.data_type.clone()?, &mut names[1..]);
             outer_fields(expr, 1, level);
@@ -231,6 +235,7 @@ impl Resolver<'_> {
             return None;
         };
         self.check_level(level, column);
+        self.edits.iter_mut().for_each(|edits| edits.note_qualified(column, found));
         column.value.clone_from(&found.name);
         let found = found.data_type.clone();
         let found = match found {

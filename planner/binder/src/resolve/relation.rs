@@ -367,7 +367,11 @@ impl Resolver<'_> {
 
     fn relation_columns(&mut self, relation: &Relation) -> Columns {
         match relation {
-            Relation::Table(table) => Columns::of_table(table).under(self.version()),
+            Relation::Table(table) => {
+                let mut columns = Columns::of_table(table).under(self.version());
+                self.edits.iter().for_each(|edits| edits.mark(table, &mut columns));
+                columns
+            }
             Relation::View(view) => self.view_columns(view),
         }
     }
@@ -378,7 +382,9 @@ impl Resolver<'_> {
         if self.view_depth >= MAX_VIEW_DEPTH || self.view_depth == 0 && is_too_large() {
             return Columns::open();
         }
-        let (session, outer) = (self.context.session, self.context.session.settings.semantics());
+        let own = self.context.session.for_view(view);
+        let session = own.as_ref().unwrap_or(self.context.session);
+        let outer = session.settings.semantics();
         let semantics = view.pin().within(outer);
         let pinned = (semantics != outer).then(|| session.with_semantics(semantics));
         let mut inner = Resolver::new(QueryContext {

@@ -31,6 +31,8 @@ pub(super) struct OutputColumn {
     pub(super) is_number: bool,
     /// Whether `*` leaves it out.
     pub(super) is_hidden: bool,
+    /// Whether it has the name of a table's column that is about to be renamed.
+    pub(super) is_renamed: bool,
     /// The name that it had before it was made unique.
     pub(super) repeated_name: Option<String>,
 }
@@ -45,6 +47,7 @@ impl OutputColumn {
             key: None,
             is_number: false,
             is_hidden: false,
+            is_renamed: false,
             repeated_name: None,
         }
     }
@@ -149,7 +152,10 @@ impl Columns {
     pub(super) fn renamed<'i>(mut self, names: impl Iterator<Item = &'i Ident>) -> Self {
         for (index, name) in names.enumerate() {
             match self.list.get_mut(index) {
-                Some(column) => column.name.clone_from(&name.value),
+                Some(column) => {
+                    column.name.clone_from(&name.value);
+                    column.is_renamed = false;
+                }
                 None => self.list.push(OutputColumn::named(name.value.clone(), None)),
             }
         }

@@ -1,5 +1,6 @@
 //! Resolves the clauses of one SELECT.
 
+use super::uses::Edits;
 use sqlparser::ast::{
     Distinct, Expr, Ident, OrderBy, Select, SelectItem, SelectItemQualifiedWildcardKind,
 };
@@ -17,16 +18,13 @@ impl Resolver<'_> {
     ) -> Columns {
         self.errors.extend(window::expand(select, order_by.as_deref_mut()));
         let mut scope = self.scope_of(select, order_by.as_deref(), outer);
+        self.edits
+            .iter_mut()
+            .for_each(|edits| edits.note_select(select, order_by.as_deref(), &scope));
         let items = std::mem::take(&mut select.projection);
         select.projection =
             items.into_iter().flat_map(|item| output::written_out(item, &scope)).collect();
-        let mut columns = Columns::default();
-        let mut starts = Vec::with_capacity(select.projection.len());
-        for item in &mut select.projection {
-            starts.push(columns.list.len());
-            self.select_item(item, &scope, &mut columns);
-        }
-        output::name_apart(&mut select.projection, &starts, &mut columns);
+        let columns = self.select_list(select, &scope);
         self.clause(&mut select.selection, &scope);
         self.reject_aggregates(&select.selection, "WHERE");
         self.expressions(&mut select.lateral_views, &scope);
@@ -46,6 +44,7 @@ impl Resolver<'_> {
         let mut templates = Vec::new();
         if let Some(order_by) = &mut order_by {
             scope.keys.retain(|key| scope.aliases.exact(&key.name).is_none());
+            postgres::order_by_selected_rows(select, order_by);
             self.prepare_rows(*order_by, &scope);
             templates = self.sort_keys(order_by, &scope.aliases, &scope);
             if matches!(select.distinct, Some(Distinct::Distinct | Distinct::All)) {
@@ -95,6 +94,28 @@ impl Resolver<'_> {
         }
         self.file_columns = enclosing;
         scope
+    }
+
+    fn select_list(&mut self, select: &mut Select, scope: &Scope<'_>) -> Columns {
+        let mut columns = Columns::default();
+        let mut starts = Vec::with_capacity(select.projection.len());
+        for item in &mut select.projection {
+            starts.push(columns.list.len());
+            let edits_before = self
+                .edits
+                .as_ref()
+                .filter(|_| matches!(item, SelectItem::UnnamedExpr(_)))
+                .map(Edits::count);
+            self.select_item(item, scope, &mut columns);
+            if let (Some(edits), Some(count), Some(column)) =
+                (&mut self.edits, edits_before, columns.list.last_mut())
+            {
+                column.is_renamed = edits.is_from_star(count, &column.name);
+                edits.note_item(select.select_token.0.span, count, &column.name);
+            }
+        }
+        output::name_apart(&mut select.projection, &starts, &mut columns);
+        columns
     }
 
     fn select_item(&mut self, item: &mut SelectItem, scope: &Scope<'_>, columns: &mut Columns) {

@@ -154,6 +154,19 @@ pub(super) fn omitted(
     Err(SqlError::at(SqlErrorCode::MissingValue, span, message).into())
 }
 
+/// Returns the default of a column, if it is the same whenever it is computed.
+pub fn constant_default(
+    context: QueryContext<'_>,
+    table: &TableDefinition,
+    column: &str,
+) -> Option<ScalarValue> {
+    let column = table.physical_columns().find(|own| own.name == column)?;
+    let value = omitted(context, table, column, Span::empty()).ok()?;
+    let value = rainstorm_binder::check::constants::constant_value(&value)?;
+    // The functions of a session are constants once they are bound.
+    value.cast_to(&column.data_type).ok().filter(|_| !context.session.client.is_used())
+}
+
 /// Converts the columns that an INSERT assigns to those of its [sink](TableDefinition::for_sink):
 /// metadata follows the physical columns, and has the connector's types.
 ///

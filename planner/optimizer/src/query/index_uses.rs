@@ -4,6 +4,7 @@ use std::fmt::Write as _;
 
 use rainstorm_binder::context::Session;
 use rainstorm_catalog::short_name;
+use rainstorm_core::connector::stored_columns::shown_name;
 use rainstorm_core::graph::BatchQuery;
 
 use crate::indexed::indexed_parts;
@@ -18,7 +19,7 @@ pub(super) fn index_lines(session: &Session, query: &BatchQuery) -> String {
         next = part.positions.end;
         for (relation, index, purpose) in part.node.index_uses() {
             let columns: Vec<_> =
-                index.iter().map(|it| relation.schema.field(*it).name().clone()).collect();
+                index.iter().map(|it| shown_name(relation.schema.field(*it)).to_owned()).collect();
             let indexes =
                 session.table(&relation.name).into_iter().flat_map(|it| &it.attributes.indexes);
             let named =

@@ -39,7 +39,7 @@ use rainstorm_parser::settings::{RuntimeMode, Settings};
 use sqlparser::ast::Query;
 use sqlparser::tokenizer::Span;
 
-pub use self::assign::evaluate_sql;
+pub use self::assign::{constant_default, evaluate_sql};
 use self::batch::BatchPlan;
 use self::cursors::{Follower, with_cursors};
 pub use self::final_rows::plan_final_rows;

@@ -72,11 +72,12 @@ pub fn bind_row_filter(
         let keys = keys.map(|(key, values)| {
             Ok::<_, datafusion::error::DataFusionError>(WantedKeys {
                 key: physical(key, &schema)?,
-                column: key.try_as_col().map(|column| column.name.clone()),
+                column: key.try_as_col().map(|column| table.id_of(&column.name).to_owned()),
                 values,
             })
         });
         let keys = keys.transpose()?;
+        let columns = Arc::new(Schema::new(table.stored_fields(columns.fields())));
         Ok(RowFilter { condition: physical(&condition.is_true(), &schema)?, columns, keys })
     };
     lower().map_err(|error| from_datafusion(&error, filter.span()))

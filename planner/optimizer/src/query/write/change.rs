@@ -18,6 +18,7 @@ use rainstorm_binder::context::QueryContext;
 use rainstorm_binder::execution::Engine;
 use rainstorm_binder::resolve::{Target, check_no_aggregates, resolve_assigned};
 use rainstorm_catalog::TableDefinition;
+use rainstorm_core::connector::stored_columns::shown_name;
 use rainstorm_parser::error::{SqlError, SqlErrors, unsupported};
 use rainstorm_parser::settings::RuntimeMode;
 use rainstorm_parser::syntax::{Identity, Verb, Write};
@@ -109,7 +110,7 @@ fn select(
     let from = if matches!(write.verb, Verb::Insert(..)) {
         let arbiter = statement.arbiters.iter().take(1).flatten();
         let key =
-            arbiter.map(|column| identifier_sql(statement.table.schema.field(*column).name()));
+            arbiter.map(|column| identifier_sql(shown_name(statement.table.schema.field(*column))));
         let on: Vec<_> = key.map(|name| format!("{own}.{name} = excluded.{name}")).collect();
         let (existing, proposed) = (Transient::Existing.name(), Transient::Proposed.name());
         let (existing, proposed) = (as_target(existing, write), identifier_sql(proposed));

@@ -24,6 +24,7 @@ use datafusion::logical_expr::LogicalPlan;
 use rainstorm_binder::context::{QueryContext, Session};
 use rainstorm_binder::resolve::resolve_insert;
 use rainstorm_catalog::{RelationKind, TableDefinition};
+use rainstorm_core::connector::stored_columns::shown_name;
 use rainstorm_core::connector::timeline::Definition;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, suggest, unsupported};
 use rainstorm_parser::syntax::{Insert, OnConflict, Verb, Write};
@@ -261,7 +262,7 @@ impl BoundWrite {
         let mut text = format!("{action}: {}", table.name);
         if !table.key.is_empty() {
             let key = if *is_enforced { "enforced key" } else { "key" };
-            text = format!("{text}; {key} [{}]", table.key_names().join(", "));
+            text = format!("{text}; {key} [{}]", table.shown_key_names().join(", "));
         }
         for query in self.plan.source.iter().chain(change.iter().map(|change| &change.query)) {
             text += &super::index_uses::index_lines(session, query);
@@ -296,7 +297,7 @@ fn arbiters(
         return Ok(all.into_iter().take(count).map(|(_, columns)| columns).collect());
     }
     let names = |columns: &[usize]| -> Vec<_> {
-        columns.iter().map(|column| plan.table.schema.field(*column).name().as_str()).collect()
+        columns.iter().map(|column| shown_name(plan.table.schema.field(*column))).collect()
     };
     let is_named = |(own_name, own): &&(String, Vec<usize>)| {
         let (own, same) =

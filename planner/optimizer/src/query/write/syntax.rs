@@ -60,6 +60,12 @@ pub(super) fn add_transient(
     let own = own.map(|column| Column { sql_type: table.type_of(column), ..column.clone() });
     let carried = carried.iter().map(|field| undeclared(field.name(), field.data_type().clone()));
     add_rows(session, (rows.name(), rows.url()), own.chain(carried).collect(), table.dialect());
+    if table.has_renamed_columns()
+        && let Some(mut added) = session.temporary.exact_table(rows.name()).cloned()
+    {
+        Arc::make_mut(&mut added).attributes.stored.clone_from(&table.attributes.stored);
+        session.temporary.put_relation(Relation::Table(added));
+    }
 }
 
 /// Adds a table of rows that exist only while a statement runs.

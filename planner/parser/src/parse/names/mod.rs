@@ -7,9 +7,11 @@
 //! - `statements`: finds the names in a statement
 //! - `text`: changes the names in the text of a query
 
+mod columns;
 mod statements;
 mod text;
 
+pub use self::columns::{ColumnEdit, SelectedColumn, edited_text, with_subquery_for};
 pub use self::statements::each_name;
 pub use self::text::{Qualified, qualified_text, renamed_text};
 pub use rainstorm_catalog::syntax::tables::{Place, WINDOW_FUNCTIONS, window_function};

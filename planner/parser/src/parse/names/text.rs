@@ -16,32 +16,51 @@ const ALIAS_DISTANCE_MAX: usize = 32;
 
 /// The names of a statement that are written with their schema. The parser drops `public`.
 #[derive(Debug, Default)]
-pub struct Qualified(BTreeSet<Location>);
+pub struct Qualified {
+    all: BTreeSet<Location>,
+    public: BTreeSet<Location>,
+}
 
 impl Qualified {
     pub fn among(tokens: &[TokenWithSpan]) -> Self {
         let pairs = tokens.windows(2).filter(|pair| pair[0].token == Token::Period);
-        Self(pairs.map(|pair| pair[1].span.end).collect())
+        let is_public = |token: &Token| matches!(token, Token::Word(word) if word.value.eq_ignore_ascii_case(PUBLIC));
+        let public = tokens
+            .windows(3)
+            .filter(|parts| is_public(&parts[0].token) && parts[1].token == Token::Period);
+        Self {
+            all: pairs.map(|pair| pair[1].span.end).collect(),
+            public: public.map(|parts| parts[2].span.end).collect(),
+        }
     }
 
     pub fn is_empty(&self) -> bool {
-        self.0.is_empty()
+        self.all.is_empty()
     }
 
     pub fn has(&self, name: &Ident) -> bool {
-        self.0.contains(&name.span.end)
+        self.all.contains(&name.span.end)
+    }
+
+    /// Returns whether any name is written after `public.`.
+    pub fn has_public(&self) -> bool {
+        !self.public.is_empty()
+    }
+
+    pub fn is_public(&self, name: &Ident) -> bool {
+        self.public.contains(&name.span.end)
     }
 }
 
 /// The text of a query, with its tokens and the names of its tables.
-struct Text<'a> {
+pub(super) struct Text<'a> {
     sql: &'a str,
-    tokens: Vec<TokenWithSpan>,
-    tables: Vec<(Ident, Place)>,
+    pub(super) tokens: Vec<TokenWithSpan>,
+    pub(super) tables: Vec<(Ident, Place)>,
 }
 
 impl<'a> Text<'a> {
-    fn parse(sql: &'a str, is_postgres: bool) -> Result<Self, SqlErrors> {
+    pub(super) fn parse(sql: &'a str, is_postgres: bool) -> Result<Self, SqlErrors> {
         let mut tables = Vec::new();
         for mut parsed in parse_script_in(sql, is_postgres)? {
             each_name(&mut parsed.statement, &mut |name, place| tables.push((name.clone(), place)));
@@ -50,7 +69,7 @@ impl<'a> Text<'a> {
     }
 
     /// Returns the position of the last token of a name.
-    fn position(&self, name: &Ident) -> Option<usize> {
+    pub(super) fn position(&self, name: &Ident) -> Option<usize> {
         self.tokens.iter().rposition(|token| token.span.end == name.span.end)
     }
 
@@ -63,7 +82,7 @@ impl<'a> Text<'a> {
     }
 
     /// Returns the span of the qualifiers before the token at a position, which may be empty.
-    fn qualifiers(&self, last: usize) -> Span {
+    pub(super) fn qualifiers(&self, last: usize) -> Span {
         let mut first = last;
         while first >= 2 && self.is_period(first - 1) {
             first -= 2;
@@ -71,7 +90,7 @@ impl<'a> Text<'a> {
         Span::new(self.tokens[first].span.start, self.tokens[last].span.start)
     }
 
-    fn edited(&self, mut edits: Vec<(Span, String)>) -> String {
+    pub(super) fn edited(&self, mut edits: Vec<(Span, String)>) -> String {
         edits.sort_by_key(|(span, _)| (span.start, span.end));
         let (source, mut text, mut copied) =
             (Source::new(self.sql), String::new(), Location::new(1, 1));
@@ -163,7 +182,7 @@ fn mentions_either(text: &Text<'_>, except: &[usize], names: [&str; 2]) -> bool 
 
 /// Returns whether the table at a position is written with an alias, or is an argument. The parser
 /// gives a qualified name an alias, so this looks at the name without its schema.
-fn has_alias(text: &Text<'_>, position: usize, is_postgres: bool) -> bool {
+pub(super) fn has_alias(text: &Text<'_>, position: usize, is_postgres: bool) -> bool {
     const MARKER: &str = "the renamed table";
     let span = Span::new(text.qualifiers(position).start, text.tokens[position].span.end);
     let marked = text.edited(vec![(span, name_sql(MARKER))]);
@@ -174,7 +193,7 @@ fn has_alias(text: &Text<'_>, position: usize, is_postgres: bool) -> bool {
 }
 
 /// Returns a name as every dialect and PostgreSQL read it, with quotes only if it may need them.
-fn name_sql(name: &str) -> String {
+pub(super) fn name_sql(name: &str) -> String {
     let is_plain = name.starts_with(|it: char| !it.is_ascii_digit())
         && name.bytes().all(|it| matches!(it, b'a'..=b'z' | b'0'..=b'9' | b'_'))
         && matches!(Token::make_keyword(name), Token::Word(it) if it.keyword == Keyword::NoKeyword);

@@ -1,0 +1,133 @@
+//! Keeps a temporary table or view from hiding a stored one where the stored one is meant: in a stored view,
+//! and after `public.`. Flink's dialect lets it hide both.
+
+use rainstorm_catalog::{Namespace, Relation, TableDefinition, ViewDefinition};
+use rainstorm_parser::error::{SqlError, SqlErrors, unsupported};
+use rainstorm_parser::parse::names::{Place, Qualified, each_name};
+use rainstorm_parser::syntax::{ParsedStatement, Statement};
+use sqlparser::ast::Ident;
+
+use super::Session;
+
+/// The temporary relations that have another name while one statement is planned.
+#[derive(Debug, Default)]
+#[must_use]
+pub struct SetAside(Vec<String>);
+
+fn name_aside(name: &str) -> String {
+    format!("temporary {name}")
+}
+
+fn rename(session: &mut Session, from: &str, to: &str) {
+    let name = to.to_owned();
+    let renamed = match session.temporary.exact_relation(from) {
+        Some(Relation::Table(table)) => {
+            Relation::Table(TableDefinition { name, ..(**table).clone() }.into())
+        }
+        Some(Relation::View(view)) => {
+            Relation::View(ViewDefinition { name, ..(**view).clone() }.into())
+        }
+        None => return,
+    };
+    session.temporary.replace_relation(from, renamed);
+}
+
+impl Session {
+    /// Returns the session in which a view is bound, if it differs from this one.
+    pub fn for_view(&self, view: &ViewDefinition) -> Option<Self> {
+        let hides = |own: &&Relation| self.catalog.relation(own.name()).is_some();
+        let mut hiding = self.temporary.relations().filter(hides).peekable();
+        if view.temporary || self.settings.semantics().is_flink() || hiding.peek().is_none() {
+            return None;
+        }
+        let mut session = self.clone();
+        hiding.for_each(|own| session.temporary.remove_exact_relation(own.name()));
+        Some(session)
+    }
+}
+
+/// Refuses a stored view that seems to read a temporary table, but would read the stored table of that name.
+fn check_stored_view(
+    session: &Session,
+    parsed: &ParsedStatement,
+    qualified: &Qualified,
+) -> Result<(), SqlError> {
+    if !matches!(&parsed.statement, Statement::CreateView(create) if !create.mode.temporary) {
+        return Ok(());
+    }
+    let mut found = None;
+    each_name(&mut parsed.statement.clone(), &mut |name, place| {
+        let is_in_both = [&session.temporary, &session.catalog]
+            .iter()
+            .all(|layer| layer.relation(&name.value).is_some());
+        if is_in_both && matches!(place, Place::Read { .. }) && !qualified.has(name) {
+            found = Some(name.clone());
+        }
+    });
+    let Some(Ident { value: name, span, .. }) = found else { return Ok(()) };
+    let error =
+        unsupported(span, format!("a stored view of the temporary '{name}' is not supported"));
+    Err(error
+        .with_help(format!("write CREATE TEMPORARY VIEW, or public.{name} for the stored one")))
+}
+
+impl SetAside {
+    /// Renames the temporary relations whose names a statement writes with `public.`, in the session and
+    /// wherever the statement means them. Returns the changed statement, if there are any.
+    ///
+    /// # Errors
+    /// If a temporary view is involved, whose text would be read with the wrong table.
+    pub fn new(
+        session: &mut Session,
+        parsed: &ParsedStatement,
+        qualified: &Qualified,
+    ) -> Result<Option<(Self, ParsedStatement)>, SqlErrors> {
+        if session.temporary.relations().next().is_none() || session.settings.semantics().is_flink()
+        {
+            return Ok(None);
+        }
+        check_stored_view(session, parsed, qualified)?;
+        if !qualified.has_public() {
+            return Ok(None);
+        }
+        let mut parsed = parsed.clone();
+        let own_name =
+            |name: &Ident| session.temporary.relation(&name.value).map(|own| own.name().to_owned());
+        let mut names = Vec::new();
+        each_name(&mut parsed.statement, &mut |name, place| {
+            let is_stored = qualified.is_public(name) && place != Place::New { is_temporary: true };
+            names.extend(own_name(name).filter(|own| is_stored && !names.contains(own)));
+        });
+        let Some(first) = names.first() else { return Ok(None) };
+        let mut has_view =
+            matches!(&parsed.statement, Statement::CreateView(create) if create.mode.temporary);
+        each_name(&mut parsed.statement, &mut |name, place| {
+            let Some(own) = own_name(name).filter(|_| !qualified.has(name)) else { return };
+            has_view |= names.iter().any(|aside| {
+                session.temporary.mentioning(Namespace::Relation, aside).contains(&&*own)
+            }) && session.temporary.exact_table(&own).is_none();
+            if names.contains(&own) && place != (Place::New { is_temporary: false }) {
+                *name = Ident::with_quote_and_span('`', name.span, name_aside(&own));
+            }
+        });
+        if has_view {
+            let message = format!(
+                "a temporary view beside public.{first} is not supported while a temporary table has that name"
+            );
+            return Err(unsupported(parsed.span, message)
+                .with_help("rename the temporary table")
+                .into());
+        }
+        for name in &names {
+            rename(session, name, &name_aside(name));
+        }
+        Ok(Some((Self(names), parsed)))
+    }
+
+    /// Gives the relations their names back.
+    pub fn restore(self, session: &mut Session) {
+        for name in self.0 {
+            rename(session, &name_aside(&name), &name);
+        }
+    }
+}
