@@ -146,6 +146,13 @@ impl Timeline {
         cursors
     }
 
+    /// Returns whether a relation has a history, a recent subscriber, or the cursor of a job that may be stopped.
+    #[doc(hidden)]
+    pub fn is_followed(&self, url: &str) -> bool {
+        self.with(url, |relation| relation.stored.history.is_some()).unwrap_or(false)
+            || self.cursors().values().any(|cursor| cursor.positions.contains_key(url))
+    }
+
     /// Releases those of the `held` positions that are not needed. `needed` must have been determined after
     /// `held`.
     ///

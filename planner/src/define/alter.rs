@@ -90,7 +90,7 @@ impl Definer<'_> {
                 );
             }
             Alteration::Add(columns, watermark) => {
-                columns.iter().try_for_each(|column| note_added(&mut base, column))?;
+                columns.iter().try_for_each(|column| note_added(&mut base, column, session))?;
                 create.columns.clone_from(columns);
                 create.watermark.clone_from(watermark);
             }
@@ -130,12 +130,23 @@ impl Definer<'_> {
 }
 
 /// Checks a new column, and records a physical one as missing from the table's present files.
-fn note_added(table: &mut TableDefinition, column: &ColumnClause) -> Result<(), SqlError> {
+fn note_added(
+    table: &mut TableDefinition,
+    column: &ColumnClause,
+    session: &Session,
+) -> Result<(), SqlError> {
     let Ident { value: name, span, .. } = &column.name;
-    if let Some(known) = table.columns.iter().find(|it| it.name.eq_ignore_ascii_case(name)) {
+    let has_ids = rainstorm_optimizer::query::is_writable(table);
+    let is_exact = has_ids && session.settings.is_postgres();
+    let is_same = |known: &&Column| {
+        if is_exact { known.name == *name } else { known.name.eq_ignore_ascii_case(name) }
+    };
+    if let Some(known) = table.columns.iter().find(is_same) {
         let message = format!("table '{}' already has a column '{}'", table.name, known.name);
         return Err(SqlError::at(SqlErrorCode::ColumnExists, *span, message));
     }
+    let name = &if has_ids { table.unused_id(name) } else { name.clone() };
+    table.set_id(&column.name.value, name);
     let ColumnClauseKind::Physical { nullable, .. } = column.kind else { return Ok(()) };
     if table.attributes.dropped_columns.iter().any(|dropped| dropped.eq_ignore_ascii_case(name)) {
         let message =
@@ -210,15 +221,16 @@ fn drop_column(
         return Err(invalid(*span, format!("cannot drop column '{name}': {reason}")));
     }
     table.set_default(&name, None);
+    let id = table.id_of(&name).to_owned();
+    table.attributes.stored.remove(&name);
     if let Some(option) = table.implementation().and_then(Connector::added_columns_option)
         && let Some(added) = table.options.remove(option)
     {
-        let rest: Vec<_> = added.split(';').filter(|added| *added != name).collect();
+        let rest: Vec<_> = added.split(';').filter(|added| *added != id).collect();
         table.options.extend((!rest.is_empty()).then(|| (option.to_owned(), rest.join(";"))));
     }
     if kind == ColumnKind::Physical && table.managed().is_some() {
-        table.attributes.dropped_columns =
-            [table.attributes.dropped_columns.clone(), vec![name]].concat();
+        table.attributes.dropped_columns.push(id);
     }
     Ok(())
 }

@@ -170,7 +170,7 @@ impl Definer<'_> {
 }
 
 /// Returns the query of a view, and a session in which it has its meaning.
-fn reopened(
+pub(super) fn reopened(
     session: &Session,
     view: &MaterializedView,
 ) -> Result<(Session, Box<Query>), SqlErrors> {

@@ -293,7 +293,7 @@ fn drop_from(layer: &mut Catalog, kind: ObjectKind, name: &str) -> bool {
     fits && layer.remove_relation(name).is_some()
 }
 
-fn layer(session: &mut Session, temporary: bool) -> &mut Catalog {
+pub(crate) fn layer(session: &mut Session, temporary: bool) -> &mut Catalog {
     if temporary { &mut session.temporary } else { &mut session.catalog }
 }
 

@@ -30,7 +30,11 @@ impl Definer<'_> {
     ) -> Result<TableDefinition, SqlErrors> {
         let mut table = template(context, create)?;
         if self.checked {
+            let is_inferred = table.columns.is_empty();
             self.infer_columns(context, &mut table, create)?;
+            if is_inferred && !table.columns.is_empty() {
+                rainstorm_binder::infer::name_as_owner(context.session, &mut table);
+            }
         }
         add_columns(context, &mut table, create)?;
         check_copied(context, &mut table, create)?;

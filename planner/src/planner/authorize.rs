@@ -2,12 +2,14 @@
 
 use std::collections::BTreeMap;
 
+use rainstorm_binder::context::shadowing::SetAside;
 use rainstorm_binder::context::{SearchPath, Session};
 use rainstorm_binder::privileges::{self, Holder};
 use rainstorm_catalog::Namespace;
 use rainstorm_optimizer::steps::Step;
 use rainstorm_parser::error::SqlErrors;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, unsupported};
+use rainstorm_parser::parse::names::Qualified;
 use rainstorm_parser::settings::{ROLE_SETTING, Settings};
 use rainstorm_parser::syntax::{ParsedStatement, Statement};
 use rainstorm_parser::users::STAGED_FILE;
@@ -108,6 +110,22 @@ impl ScriptPlanner<'_> {
 
     pub(super) fn search_path(&self) -> SearchPath<'_> {
         SearchPath::of(&self.session, self.user_schema.as_deref())
+    }
+
+    /// Plans a statement with `plan`, once its names no longer depend on the search path.
+    pub(super) fn with_full_names(
+        &mut self,
+        parsed: &ParsedStatement,
+        qualified: &Qualified,
+        plan: impl FnOnce(&mut Self, &ParsedStatement) -> Result<(), SqlErrors>,
+    ) -> Result<(), SqlErrors> {
+        let parsed = self.search_path().apply(parsed, qualified)?;
+        let Some((aside, parsed)) = SetAside::new(&mut self.session, &parsed, qualified)? else {
+            return plan(self, &parsed);
+        };
+        let planned = plan(self, &parsed);
+        aside.restore(&mut self.session);
+        planned
     }
 
     /// Returns the user with its privileges, or `None` if nothing is restricted.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use rainstorm_binder::infer::{FileColumns, file_table};
 use rainstorm_binder::resolve::resolve_query;
 use rainstorm_catalog::{MaterializedView, Relation};
+use rainstorm_core::connector::stored_columns::shown_name;
 use rainstorm_core::delta_join::DeltaJoin;
 use rainstorm_optimizer::query;
 use rainstorm_optimizer::steps::{JobPlan, Step, TimedStep};
@@ -137,7 +138,7 @@ impl ScriptPlanner<'_> {
 fn plans_of_view(job: &JobPlan) -> Vec<(String, String)> {
     let mut lines = BTreeSet::new();
     for (relation, columns) in job.graph.delta_joins().values().flat_map(DeltaJoin::indexes) {
-        let names = columns.iter().map(|column| relation.schema.field(*column).name().as_str());
+        let names = columns.iter().map(|column| shown_name(relation.schema.field(*column)));
         let kind = if relation.key.starts_with(&columns) { "its key" } else { "a shared index" };
         lines.insert(format!(
             "{} ({}): {kind}",

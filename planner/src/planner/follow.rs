@@ -13,10 +13,11 @@ use rainstorm_catalog::{
     Relation, TableDefinition,
 };
 use rainstorm_core::connector::upstream::MirroredEnum;
+use rainstorm_parser::error::SqlError;
 use rainstorm_parser::error::SqlErrors;
 use rainstorm_parser::syntax::Statement;
 
-use super::inputs::session_of;
+use super::inputs::{Problem, refusal, session_of};
 use super::sources::table_of_generation;
 use super::{Planner, ScriptPlanner};
 
@@ -65,7 +66,9 @@ fn can_be_rebuilt(catalog: &Catalog, view: &MaterializedView) -> bool {
 
 fn may_change_types(catalog: &Catalog, view: &MaterializedView) -> bool {
     let readers = catalog.views_using(Namespace::Relation, &view.table.name);
-    can_be_rebuilt(catalog, view) && readers.iter().all(|reader| may_change_types(catalog, reader))
+    view.table.is_sink()
+        || can_be_rebuilt(catalog, view)
+            && readers.iter().all(|reader| may_change_types(catalog, reader))
 }
 
 /// Returns a sink that reads a view, perhaps through other views.
@@ -141,13 +144,40 @@ impl ScriptPlanner<'_> {
         Followed { catalog: stored, builds, broken }
     }
 
+    /// Returns the catalog with another definition of a table. A view that reads a widened column is rebuilt
+    /// if it can be, and otherwise keeps its state and its types.
+    pub(super) fn with_wider_input(
+        &self,
+        catalog: &Catalog,
+        table: TableDefinition,
+    ) -> Result<Catalog, SqlError> {
+        let _others = privileges::unrestricted();
+        let name = table.name.clone();
+        let (mut served, problems) = self.problems_with(catalog, table);
+        let mut stored = served.catalog.clone();
+        for (view, problem) in problems {
+            if let Problem::Other(_) = problem {
+                return Err(refusal(&name, &format!("{view} {problem}")));
+            }
+            let mut attempt = served.clone();
+            let mut requested = stored.clone();
+            if can_be_rebuilt(catalog, &view)
+                && self.rebuild(&view, true, &mut attempt, &mut requested).is_ok()
+            {
+                served = attempt;
+                stored = requested;
+            }
+        }
+        Ok(stored)
+    }
+
     /// Gives the views of a relation the present labels of the enums that they take from it, and likewise
     /// their views. Those that order by the earlier labels are added to `problems`.
     fn pass_labels_on(
         &self,
         served: &mut Session,
         name: &str,
-        problems: &mut Vec<(MaterializedView, String)>,
+        problems: &mut Vec<(MaterializedView, Problem)>,
     ) {
         let Some(input) = served.catalog.exact_table(name).cloned() else { return };
         let enums =
@@ -205,17 +235,18 @@ impl ScriptPlanner<'_> {
             .with_layout(layout, first);
         let rebuilt = next.serving(first);
         self.job_of(served, &rebuilt)?;
-        let types = |view: &MaterializedView| -> Vec<_> {
-            view.table.columns.iter().map(Column::type_sql).collect()
+        let keeps_values = |(old, new): (&Column, &Column)| {
+            old.type_sql() == new.type_sql() || old.is_narrower_than(new)
         };
-        let has_same_types = types(&rebuilt) == types(view);
+        let can_sinks_follow =
+            view.table.columns.iter().zip(&rebuilt.table.columns).all(keeps_values);
         let readers = stored.views_using(Namespace::Relation, &view.table.name);
         stored.put_relation(Relation::Table(next.table));
         served.catalog.put_relation(Relation::Table(rebuilt.table));
         for reader in readers {
             if !reader.table.is_sink() {
                 self.rebuild(&reader, false, served, stored)?;
-            } else if has_same_types {
+            } else if can_sinks_follow {
                 self.job_of(served, &reader)?;
             } else {
                 return Err(SqlErrors(Vec::new()));

@@ -25,6 +25,23 @@ use crate::define::Dependency;
 const NEEDS_WATERMARK: &str =
     "would need another plan; only the expression and the options of its watermark can change";
 
+/// Why the job of a view cannot continue with another definition of an input.
+#[derive(Debug, Clone)]
+pub(super) enum Problem {
+    /// The column with this name has a wider type. The job can continue while the values fit the former one.
+    WiderType(String),
+    Other(String),
+}
+
+impl std::fmt::Display for Problem {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        match self {
+            Self::WiderType(name) => write!(f, "relies on the type of its column '{name}'"),
+            Self::Other(reason) => f.write_str(reason),
+        }
+    }
+}
+
 pub(super) fn session_of(catalog: &Catalog) -> Session {
     let mut session = Session { catalog: catalog.clone(), ..Session::default() };
     session.settings.use_timeline(TimelineUse::Reads);
@@ -138,7 +155,7 @@ impl ScriptPlanner<'_> {
         &self,
         catalog: &Catalog,
         mut table: TableDefinition,
-    ) -> (Session, Vec<(MaterializedView, String)>) {
+    ) -> (Session, Vec<(MaterializedView, Problem)>) {
         let _others = privileges::unrestricted();
         let (before, mut after) = (session_of(catalog), session_of(catalog));
         let Some(old) = catalog.exact_table(&table.name) else { return (after, Vec::new()) };
@@ -168,45 +185,27 @@ impl ScriptPlanner<'_> {
         graph: &JobGraph,
         [old, new]: [&TableDefinition; 2],
         after: &Session,
-    ) -> Option<String> {
-        let (stored_old, stored_new) = (old.stored(), new.stored());
-        for name in columns_read(graph, &stored_old) {
-            let type_in = |table: &TableDefinition| {
-                let column = table.columns.iter().find(|column| column.name == name)?;
-                let is_logical = table.mirror().is_some() && column.sql_type.is_logical()
-                    || matches!(column.sql_type.leaf(), SqlType::Bpchar(_));
-                Some((column.data_type.clone(), is_logical.then(|| column.sql_type.clone())))
-            };
-            let is_nullable = |table: &TableDefinition| {
-                let Some(own) = table.managed() else { return false };
-                own.schema.column_with_name(&name).is_some_and(|(_, field)| field.is_nullable())
-            };
-            if query::is_writable(old) && is_nullable(new) && !is_nullable(old) {
-                return Some(format!("relies on its column '{name}' being NOT NULL"));
-            }
-            match type_in(&stored_new) {
-                None if name == ROW_ID => return Some("relies on its key".to_owned()),
-                None => return Some(format!("reads its column '{name}'")),
-                found if found != type_in(&stored_old) => {
-                    return Some(format!("relies on the type of its column '{name}'"));
-                }
-                Some(_) if has_other_labels(old, new, &name) && orders_enums(graph) => {
-                    return Some(format!("relies on the order of the labels of '{name}'"));
-                }
-                Some(_) => {}
-            }
-        }
+    ) -> Option<Problem> {
+        let wider = match problem_of_columns(view, graph, [old, new]) {
+            Some(other @ Problem::Other(_)) => return Some(other),
+            wider => wider,
+        };
         let changes_watermark = old.columns == new.columns
             && old.watermark != new.watermark
             && !old.is_materialized_view();
         let job = match self.job_of(after, view) {
             Ok(job) => job,
-            Err(_) if changes_watermark => return Some(NEEDS_WATERMARK.to_owned()),
-            Err(errors) => return Some(format!("would break: {}", errors.0.first()?.message)),
+            Err(_) if changes_watermark => return Some(Problem::Other(NEEDS_WATERMARK.to_owned())),
+            Err(errors) => {
+                return Some(Problem::Other(format!("would break: {}", errors.0.first()?.message)));
+            }
         };
+        if wider.is_some() {
+            return wider;
+        }
         let takes_changes = view.table.sink_target().is_some_and(|target| target.takes_changes);
         if new.is_mutable() && !old.is_mutable() && !takes_changes {
-            return Some("relies on it being append-only".to_owned());
+            return Some(Problem::Other("relies on it being append-only".to_owned()));
         }
         let keeps_key = old.primary_key.is_empty()
             || !new.primary_key.is_empty()
@@ -219,14 +218,62 @@ impl ScriptPlanner<'_> {
         {
             return None;
         }
-        Some(if changes_watermark {
+        Some(Problem::Other(if changes_watermark {
             NEEDS_WATERMARK.to_owned()
         } else if keeps_key {
             "would lose its state".to_owned()
         } else {
             format!("relies on its key ({})", old.primary_key.join(", "))
-        })
+        }))
     }
+}
+
+/// Says why a view cannot continue to read its columns. A wider type is named only if nothing else is wrong.
+fn problem_of_columns(
+    view: &MaterializedView,
+    graph: &JobGraph,
+    [old, new]: [&TableDefinition; 2],
+) -> Option<Problem> {
+    let (stored_old, stored_new) = (old.stored(), new.stored());
+    let mut wider = None;
+    for name in columns_read(graph, &stored_old) {
+        let [own, later] =
+            [&stored_old, &stored_new].map(|table| table.column_with_id(stored_old.id_of(&name)));
+        let is_wider = own.zip(later).is_some_and(|(own, later)| own.is_narrower_than(later));
+        let type_in = |table: &TableDefinition| {
+            let column = table.column_with_id(stored_old.id_of(&name))?;
+            let is_logical = table.mirror().is_some() && column.sql_type.is_logical()
+                || matches!(column.sql_type.leaf(), SqlType::Bpchar(_));
+            Some((column.data_type.clone(), is_logical.then(|| column.sql_type.clone())))
+        };
+        let is_nullable = |table: &TableDefinition| {
+            let Some(own) = table.managed() else { return false };
+            own.schema
+                .column_with_name(stored_old.id_of(&name))
+                .is_some_and(|(_, field)| field.is_nullable())
+        };
+        if query::is_writable(old) && is_nullable(new) && !is_nullable(old) {
+            return Some(Problem::Other(format!("relies on its column '{name}' being NOT NULL")));
+        }
+        match type_in(&stored_new) {
+            None if name == ROW_ID => {
+                return Some(Problem::Other("relies on its key".to_owned()));
+            }
+            None => return Some(Problem::Other(format!("reads its column '{name}'"))),
+            Some(_) if is_wider && view.table.is_sink() => {}
+            Some(_) if is_wider => wider = Some(Problem::WiderType(name)),
+            found if found != type_in(&stored_old) => {
+                return Some(Problem::Other(format!("relies on the type of its column '{name}'")));
+            }
+            Some(_) if has_other_labels(old, new, &name) && orders_enums(graph) => {
+                return Some(Problem::Other(format!(
+                    "relies on the order of the labels of '{name}'"
+                )));
+            }
+            Some(_) => {}
+        }
+    }
+    wider
 }
 
 /// Returns whether the labels of a mirrored enum differ between two definitions of its column.
@@ -240,7 +287,7 @@ fn orders_enums(graph: &JobGraph) -> bool {
     format!("{graph:?}").contains("postgres_enum")
 }
 
-fn refusal(name: &str, cause: &str) -> SqlError {
+pub(super) fn refusal(name: &str, cause: &str) -> SqlError {
     let error = SqlError::at(
         SqlErrorCode::HasDependents,
         Span::empty(),
@@ -258,9 +305,15 @@ fn columns_read(graph: &JobGraph, table: &TableDefinition) -> BTreeSet<String> {
         if source.query.is_some() || is_shared && source.connector == table.connector {
             read.extend(table.visible_columns().into_iter().map(|column| column.name.clone()));
         } else if source.table == table.name {
-            read.extend(source.schema.fields().iter().map(|field| field.name().clone()));
             read.extend(
-                source.filters.iter().flat_map(collect_columns).map(|it| it.name().to_owned()),
+                source.schema.fields().iter().map(|field| table.name_of(field.name()).to_owned()),
+            );
+            read.extend(
+                source
+                    .filters
+                    .iter()
+                    .flat_map(collect_columns)
+                    .map(|column| table.name_of(column.name()).to_owned()),
             );
         }
     }

@@ -6,7 +6,8 @@
 use std::sync::Arc;
 
 use rainstorm_binder::context::{QueryContext, Session};
-use rainstorm_binder::resolve::{parse_constraint, resolve_insert};
+use rainstorm_binder::infer;
+use rainstorm_binder::resolve::{default_of, parse_constraint, resolve_insert};
 use rainstorm_catalog::syntax::pin::Pin;
 use rainstorm_catalog::{Namespace, Relation, TableDefinition};
 use rainstorm_core::wording::identifier_sql;
@@ -59,6 +60,20 @@ impl ScriptPlanner<'_> {
         let mut migration = Migration::new(&definer, &before, old, span);
         actions.iter().try_for_each(|action| migration.apply(action))?;
         self.check_added_again(old, &migration, span)?;
+        if migration.adds_key
+            && self.check_can_rewrite(old, "", span).is_ok()
+            && infer::may_move(old)
+        {
+            migration.store_by_key();
+        }
+        if migration.rewrite.is_none() {
+            migration.record_fills();
+        }
+        if let [Action::RenameColumn { .. }] = actions
+            && migration.rewrite.is_none()
+        {
+            return self.rename_column(old, &migration, span);
+        }
         let fills = !migration.filled_columns().is_empty();
         // An UPDATE would leave a table that only gains rows mutable.
         let only_gains_rows = old.constraints.is_append_only || !old.is_mutable();
@@ -75,7 +90,17 @@ impl ScriptPlanner<'_> {
         {
             self.check_can_be_unique(old, name)?;
         }
-        if migration.rewrite.is_some() || fills || !migration.violations.is_empty() {
+        for name in &migration.new_names {
+            definer.follow_name(&mut self.session, name, span)?;
+        }
+        let widens = old.columns.iter().any(|column| {
+            migration
+                .table
+                .columns
+                .iter()
+                .any(|new| new.name == column.name && new.data_type != column.data_type)
+        });
+        if migration.rewrite.is_some() || fills || widens || !migration.violations.is_empty() {
             self.flush()?;
             self.check_reached(span)?;
             self.require_transaction(span)?;
@@ -87,6 +112,26 @@ impl ScriptPlanner<'_> {
         self.follow_columns(old, &migration);
         self.warn_after_alteration(old, &migration.table);
         migration.warnings.into_iter().for_each(|message| self.push(Step::Warning { message }));
+        Ok(())
+    }
+
+    /// Renames a column. The jobs of its views continue, because they read it by its id.
+    fn rename_column(
+        &mut self,
+        old: &TableDefinition,
+        migration: &Migration<'_>,
+        span: Span,
+    ) -> Result<(), SqlErrors> {
+        let mut after = self.session.clone();
+        for name in &migration.new_names {
+            self.definer(true).follow_name(&mut after, name, span)?;
+        }
+        define::layer(&mut after, old.temporary)
+            .put_relation(Relation::Table(Arc::new(migration.table.clone())));
+        self.definer(true).check_views([&self.session, &after], &[&old.name], span)?;
+        self.session = after;
+        self.push(Step::Done { message: format!("table {} altered", old.name) });
+        self.follow_columns(old, migration);
         Ok(())
     }
 
@@ -154,7 +199,7 @@ impl ScriptPlanner<'_> {
             && new.watermark.is_some() == old.watermark.is_some()
         {
             self.session.catalog =
-                self.with_input(&before, new).map_err(|error| error.or_at(span))?;
+                self.with_wider_input(&before, new).map_err(|error| error.or_at(span))?;
             return Ok(());
         }
         Ok(define::check_views_intact(&before, &self.session.catalog)?)
@@ -185,6 +230,11 @@ impl ScriptPlanner<'_> {
             if let Some(Step::Write(plan)) = self.steps.last_mut().map(|timed| &mut timed.step) {
                 plan.purpose = Purpose::Alteration;
             }
+            self.push(Step::Done { message });
+            return Ok(());
+        }
+        if migration.rewrite.is_none() && migration.violations.is_empty() {
+            self.install(old, new.clone(), span)?;
             self.push(Step::Done { message });
             return Ok(());
         }
@@ -227,6 +277,12 @@ impl ScriptPlanner<'_> {
                 Some(Origin::Column(name)) => Expr::Identifier(quoted(name)),
                 Some(Origin::Using(expr)) => (**expr).clone(),
                 _ if is_rewrite => continue,
+                _ if let Some(default) = default_of(self.context(), new, &column.name)? => {
+                    rainstorm_parser::parse::cast(
+                        default,
+                        rainstorm_parser::parse::custom_type(column.exact_type_sql()),
+                    )
+                }
                 _ => rainstorm_parser::parse::cast(
                     Expr::value(Value::Null),
                     rainstorm_parser::parse::custom_type(column.exact_type_sql()),

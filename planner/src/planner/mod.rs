@@ -171,8 +171,7 @@ impl Planner {
                 {
                     run.push(Step::Warning { message });
                 }
-                (run.search_path().apply(statement, qualified))
-                    .and_then(|it| run.examined_statement(&it))
+                run.with_full_names(statement, qualified, ScriptPlanner::examined_statement)
                     .map_err(|errors| SqlErrors(errors.0.into_iter().map(place).collect()))?;
             }
             run.finish()
@@ -451,8 +450,8 @@ impl<'a> ScriptPlanner<'a> {
         let mut warnings = Vec::new();
         let message = match statement {
             Statement::CreateTable(create) => {
-                let message = definer.create_table(session, create)?;
-                warnings = define::warnings(session, create);
+                let message = self.create_over_files(create, checked)?;
+                warnings = define::warnings(&self.session, create);
                 message
             }
             Statement::CreateView(create) => definer.create_view(session, create)?,

@@ -401,8 +401,7 @@ impl ScriptPlanner<'_> {
         );
         let planned = statements.and_then(|statements| {
             statements.iter().try_for_each(|(statement, qualified)| {
-                let statement = self.search_path().apply(statement, qualified)?;
-                self.authorized_statement(&statement)
+                self.with_full_names(statement, qualified, Self::authorized_statement)
             })
         });
         let is_ignored = |error: &SqlError| {

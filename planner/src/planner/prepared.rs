@@ -95,8 +95,7 @@ impl ScriptPlanner<'_> {
         for (parsed, qualified) in
             parse::parse_annotated(sql, is_postgres, false, Qualified::among)?
         {
-            let parsed = self.search_path().apply(&parsed, &qualified)?;
-            self.authorized_statement(&parsed)?;
+            self.with_full_names(&parsed, &qualified, Self::authorized_statement)?;
         }
         Ok(())
     }

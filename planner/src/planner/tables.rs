@@ -132,6 +132,17 @@ impl ScriptPlanner<'_> {
         self.flush()?;
         self.check_reached(span)?;
         self.push(step);
+        let renamed =
+            table.physical_columns().find(|column| table.id_of(&column.name) != column.name);
+        if let Some(column) = renamed.filter(|_| matches!(clause, MaintenanceClause::Compact)) {
+            let name = &column.name;
+            let message = format!(
+                "the files of '{}' have column '{name}' under the name '{}'; for other programs, write them with COPY … TO",
+                table.name,
+                table.id_of(name)
+            );
+            self.push(Step::Warning { message });
+        }
         Ok(())
     }
 

@@ -1,13 +1,15 @@
-//! Plans UNDROP TABLE, and the setting that says for how long that is possible.
+//! Plans the statements that take over the files of a dropped table, and the setting that says how long those stay.
 
 use std::sync::Arc;
 
 use rainstorm_base::units::parse_duration;
 use rainstorm_binder::infer;
 use rainstorm_catalog::{Access, DroppedTable, EVERYONE, Namespace, Relation, TableDefinition};
+use rainstorm_core::connector::timeline::DIRECTORY;
 use rainstorm_optimizer::steps::{DROPPED_TABLE_RETENTION, PipelineStep, Purge, Step};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use rainstorm_parser::syntax::CreateMode;
+use rainstorm_parser::syntax::{CreateTable, TableOption};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
@@ -49,6 +51,44 @@ impl ScriptPlanner<'_> {
         self.session.catalog.change_access(Namespace::Relation, &dropped.name, |own| *own = access);
         let restored = Purge { table: dropped.name, directory: dropped.directory };
         self.after_inserts(Step::Pipeline(PipelineStep::Undrop(restored)), span)
+    }
+
+    /// Creates a table. If it names the files of a present or a dropped table, it gets the ids of their columns.
+    pub(super) fn create_over_files(
+        &mut self,
+        create: &CreateTable,
+        checked: bool,
+    ) -> Result<String, SqlErrors> {
+        let is_written =
+            |option: &TableOption| option.key == "path" && option.key_span != create.name.span;
+        let before =
+            (checked && create.options.iter().any(is_written)).then(|| self.session.clone());
+        let message = self.definer(checked).create_table(&mut self.session, create)?;
+        let own = define::layer(&mut self.session, create.mode.temporary);
+        let (Some(before), Some(mut table)) =
+            (before, own.exact_table(&create.name.value).cloned())
+        else {
+            return Ok(message);
+        };
+        let Some(path) = table.options.get("path").filter(|path| path.starts_with(DIRECTORY))
+        else {
+            return Ok(message);
+        };
+        let mut owner = infer::owner_of_files(&before, &table).cloned();
+        if owner.is_none()
+            && let Some(dropped) = infer::dropped_table(&|dropped| dropped.directory == *path)?
+        {
+            owner = stored::catalog(&self.planner.functions, &dropped.definition)?
+                .exact_table(&dropped.name)
+                .cloned();
+        }
+        if let Some(owner) =
+            owner.filter(|owner| !owner.attributes.stored.is_empty() && *owner != table)
+        {
+            Arc::make_mut(&mut table).adopt_ids(&owner);
+            own.put_relation(Relation::Table(table));
+        }
+        Ok(message)
     }
 
     /// Plans ALTER SYSTEM SET, or without a value RESET.

@@ -3,7 +3,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, HashMap};
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 use std::time::Duration;
 
 use arrow::datatypes::SchemaRef;
@@ -23,13 +23,14 @@ use rainstorm_filesystem::feed::is_written_by_jobs;
 use rainstorm_filesystem::infer::{InferredTable, InferredTables, contents, infer};
 use rainstorm_filesystem::size::estimated_rows;
 use rainstorm_jobs::PlanChoices;
+use rainstorm_master::registry::jobs::Jobs;
 use rainstorm_planner::infer::{Inference, InferenceScope, TableSample};
 use rainstorm_timeline::Opener;
 use tokio::runtime::Handle;
 use tokio_util::sync::CancellationToken;
 
 use crate::directory_records::last_dropped;
-use crate::table_paths;
+use crate::table_paths::{self, uses_directory};
 use crate::view_estimate::{Measured, newest};
 
 /// Begins the paths in SDFS.
@@ -38,6 +39,10 @@ const SDFS: &str = "sdfs://";
 pub(crate) const ADVICE_TIMEOUT: Duration = Duration::from_secs(3);
 
 type KnownContents = BTreeMap<String, Option<Contents>>;
+
+/// The jobs of the leader, once it runs scripts. It is an extension of the planner's storage.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct LeaderJobs(pub(crate) Arc<OnceLock<Weak<Jobs>>>);
 
 /// The inference of one script. It examines the files of each table once. Clones share the results.
 #[derive(Debug, Clone)]
@@ -239,6 +244,19 @@ impl Inference for Blocking {
         let rows = self.cancelled.run_until_cancelled(rows_of(&self.inference.storage, table));
         // The scan reports any error, and an earlier statement may still create the files.
         block_on(&self.runtime, rows)?.ok()?
+    }
+
+    fn may_move(&self, table: &TableDefinition) -> bool {
+        let storage = &self.inference.storage;
+        let timeline = storage.extension::<Arc<Opener>>().and_then(|opener| opener.if_open());
+        let jobs = storage.extension::<LeaderJobs>().and_then(|jobs| jobs.0.get()?.upgrade());
+        let (Some(timeline), Some(jobs), Some(relation)) = (timeline, jobs, table.managed()) else {
+            return false;
+        };
+        let (running, _) = jobs.unfinished();
+        let mut graphs = running.iter().filter_map(|job| job.graph());
+        !timeline.is_followed(relation.url())
+            && !graphs.any(|graph| uses_directory(&graph, relation.url()))
     }
 
     fn sample(&self, table: &TableDefinition, columns: &SchemaRef) -> Option<Arc<TableSample>> {

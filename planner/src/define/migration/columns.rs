@@ -1,11 +1,11 @@
 //! ALTER, RENAME and DROP of a column.
 
-use std::collections::BTreeMap;
-
 use arrow::datatypes::DataType;
-use rainstorm_binder::resolve::parse_constraint;
-use rainstorm_catalog::syntax::{print::expression_sql, visit::change_expressions};
-use rainstorm_catalog::{Column, ColumnKind, Identity, SequenceOptions};
+use rainstorm_binder::resolve::{NewName, parse_constraint};
+use rainstorm_catalog::syntax::print::expression_sql;
+use rainstorm_catalog::{
+    Column, ColumnKind, Identity, NewNames, SequenceOptions, rename_columns_in,
+};
 use rainstorm_core::sql_type::SqlType;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
 use rainstorm_parser::pg_schema::types::Type;
@@ -15,35 +15,13 @@ use sqlparser::ast::{Expr, Ident};
 use super::{Migration, Origin};
 use crate::define::sequences;
 
-/// Gives a column another name in an expression. Returns whether the expression uses it.
-fn rename_in(expr: &mut Expr, from: &str, to: &Ident) -> bool {
-    let mut is_used = false;
-    change_expressions(expr, |part| {
-        let name = match part {
-            Expr::Identifier(name) => Some(name),
-            Expr::CompoundIdentifier(names) => names.first_mut(),
-            _ => None,
-        };
-        if let Some(name) = name.filter(|name| name.value == from) {
-            (*name, is_used) = (to.clone(), true);
-        }
-    });
-    is_used
-}
-
 fn uses(expr: &Expr, column: &str) -> bool {
-    rename_in(&mut expr.clone(), column, &Ident::new(""))
+    rename_columns_in(&mut expr.clone(), &NewNames::from([(column.to_owned(), String::new())]), '`')
 }
 
 /// Returns whether the stored SQL of a CHECK uses a column.
 pub(in crate::define) fn check_uses(sql: &str, column: &str) -> bool {
     parse_constraint(sql, false).is_ok_and(|check| uses(&check, column))
-}
-
-fn rename_key<T>(map: &mut BTreeMap<String, T>, from: &str, to: &str) {
-    if let Some(value) = map.remove(from) {
-        map.insert(to.to_owned(), value);
-    }
 }
 
 impl Migration<'_> {
@@ -80,50 +58,39 @@ impl Migration<'_> {
 
     pub(super) fn rename_column(&mut self, name: &Ident, new: &Ident) -> Result<(), SqlErrors> {
         let (from, to) = (self.column(name)?, new.value.as_str());
-        if let Some(known) = self.column(new).ok().filter(|known| *known != from || from == to) {
+        if let Some(known) =
+            self.exact_column(new).ok().filter(|known| *known != from || from == to)
+        {
             let message = format!("table '{}' already has a column '{known}'", self.table.name);
             return Err(SqlError::at(SqlErrorCode::ColumnExists, new.span, message).into());
         }
-        self.needs_rewrite("renaming a column")?;
-        let (table, quoted) = (&mut self.table, Ident::with_quote('`', to));
-        let declarations = &mut table.attributes.declarations;
-        let indexed = table
-            .attributes
-            .indexes
-            .iter_mut()
-            .flat_map(|index| index.columns.iter_mut().chain(&mut index.included));
-        let keys = declarations.foreign_keys.iter_mut().flat_map(|key| &mut key.columns);
-        let names =
-            indexed.chain(keys).chain(&mut table.primary_key).chain(&mut table.partitioned_by);
-        let names = names
-            .chain(table.watermark.iter_mut().map(|(time, _)| time))
-            .chain(table.columns.iter_mut().map(|column| &mut column.name));
-        names.filter(|name| **name == from).for_each(|name| to.clone_into(name));
-        let computed = table.columns.iter_mut().filter_map(|column| match &mut column.kind {
-            ColumnKind::Computed(expr) => Some(expr),
-            _ => None,
-        });
-        for expr in computed.chain(table.watermark.iter_mut().map(|(_, expr)| expr)) {
-            let mut renamed = Expr::clone(expr);
-            rename_in(&mut renamed, &from, &quoted);
-            *expr = renamed.into();
+        self.check_writable("renaming a column")?;
+        if self.table.partitioned_by.contains(&from) {
+            self.needs_rewrite("renaming a partition column")?;
         }
+        let names = NewNames::from([(from.clone(), to.to_owned())]);
+        let table = &mut self.table;
+        table.rename_columns(&names);
         for sql in table.constraints.checks.values_mut() {
             let mut check = parse_constraint(sql, false)?;
-            if rename_in(&mut check, &from, &quoted) {
+            if rename_columns_in(&mut check, &names, '`') {
                 *sql = expression_sql(&check);
             }
         }
-        for sql in declarations.checks.values_mut() {
+        for sql in table.attributes.declarations.checks.values_mut() {
             let mut check = parse_constraint(sql, true)?;
-            if rename_in(&mut check, &from, &Ident::with_quote('"', to)) {
+            if rename_columns_in(&mut check, &names, '"') {
                 *sql = check.to_string();
             }
         }
-        rename_key(&mut table.constraints.defaults, &from, to);
-        rename_key(&mut table.constraints.identities, &from, to);
-        rename_key(&mut declarations.columns, &from, to);
-        rename_key(&mut self.origins, &from, to);
+        if let Some(origin) = self.origins.remove(&from) {
+            self.origins.insert(to.to_owned(), origin);
+        }
+        self.new_names.push(NewName {
+            table: table.name.clone(),
+            from: Some(from),
+            to: to.to_owned(),
+        });
         Ok(())
     }
 
@@ -279,7 +246,10 @@ impl Migration<'_> {
         let keeps_labels =
             self.table.enum_type_of(name).is_none_or(|own| old_enum.as_deref() == Some(own));
         let loses_order = old_enum.is_some() && self.table.enum_type_of(name).is_none();
-        if keeps_values(&old, &new)
+        let is_parquet = self.table.options.get("format").is_some_and(|format| format == "parquet");
+        let can_widen =
+            is_parquet && !self.table.partitioned_by.iter().any(|column| column == name);
+        if (keeps_values(&old, &new) || can_widen && old.is_narrower_than(&new))
             && keeps_labels
             && !loses_order
             && using.is_none_or(|using| is_plain_cast(using, &new))

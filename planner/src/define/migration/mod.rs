@@ -1,21 +1,26 @@
 //! Applies the actions of an ALTER TABLE to a definition, and finds what its rows then need.
 //!
-//! Files name their columns. So a column can be added or dropped in place, but a new name, a new stored type
-//! or the loss of the key needs a *rewrite*: a copy of all rows in a new directory.
+//! Files know their columns by id. So a column is added, renamed, widened or dropped in place. Any other new
+//! type, or a change of the key, needs a *rewrite*: a copy of all rows in a new directory.
 //!
 //! - `columns`: ALTER, RENAME and DROP of a column
 //! - `constraints`: DROP and RENAME of a constraint
+//! - `views`: makes the texts of views follow a new name
 
 mod columns;
 mod constraints;
+mod views;
 
 use std::collections::BTreeMap;
 
+use crate::define::from_query::UPSERTS;
 use rainstorm_binder::context::Session;
-use rainstorm_catalog::{Identity, TableDefinition, Uniqueness};
+use rainstorm_binder::resolve::NewName;
+use rainstorm_catalog::{Identity, Index, TableDefinition, Uniqueness};
 use rainstorm_core::connector::Connector;
+use rainstorm_core::connector::stored_columns::fill_text;
 use rainstorm_core::wording::identifier_sql;
-use rainstorm_optimizer::query::is_writable;
+use rainstorm_optimizer::query::{constant_default, is_writable};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use rainstorm_parser::syntax::{
     Action, Alteration, ColumnClauseKind, CreateTable, Elements, IndexClause, TableOption,
@@ -53,6 +58,14 @@ pub(crate) struct Migration<'a> {
     /// Conditions in the default dialect that no existing row may meet.
     pub(crate) violations: Vec<String>,
     pub(crate) warnings: Vec<String>,
+    /// Whether an action adds a primary key.
+    pub(crate) adds_key: bool,
+    /// The names that columns get, in their order.
+    pub(crate) new_names: Vec<NewName>,
+}
+
+fn is_null(column: &str) -> String {
+    format!("{} IS NULL", identifier_sql(column))
 }
 
 impl<'a> Migration<'a> {
@@ -80,6 +93,8 @@ impl<'a> Migration<'a> {
             rewrite: None,
             violations: Vec::new(),
             warnings: Vec::new(),
+            adds_key: false,
+            new_names: Vec::new(),
         }
     }
 
@@ -103,12 +118,28 @@ impl<'a> Migration<'a> {
         Ok(())
     }
 
-    /// Returns the new columns that get a DEFAULT in the existing rows.
+    /// Records the constant default of each new column as its fill, so that no existing row is written.
+    pub(crate) fn record_fills(&mut self) {
+        let is_parquet = self.table.options.get("format").is_some_and(|format| format == "parquet");
+        for name in
+            self.filled_columns().into_iter().filter(|_| is_parquet).cloned().collect::<Vec<_>>()
+        {
+            let value = constant_default(self.definer.context(self.session), &self.table, &name);
+            let Some(text) = value.as_ref().and_then(fill_text) else { continue };
+            self.table.set_fill(&name, Some(text));
+            self.violations.retain(|violation| *violation != is_null(&name));
+        }
+    }
+
+    /// Returns the new columns whose DEFAULT must be written to the existing rows.
     pub(crate) fn filled_columns(&self) -> Vec<&String> {
         let added = self.origins.iter().filter(|(_, origin)| matches!(origin, Origin::Added));
         added
             .map(|(name, _)| name)
-            .filter(|name| self.table.constraints.defaults.contains_key(*name))
+            .filter(|name| {
+                self.table.constraints.defaults.contains_key(*name)
+                    && self.table.fill_of(name).is_none()
+            })
             .collect()
     }
 
@@ -127,6 +158,7 @@ impl<'a> Migration<'a> {
             table.columns[index].nullable &= !is_required;
         }
         table.attributes.dropped_columns.clear();
+        table.attributes.stored.clear();
         table.attributes.pins.clear();
         table.attributes.is_mutable = false;
         self.redefine(&Alteration::Add(Vec::new(), None))
@@ -186,7 +218,7 @@ impl<'a> Migration<'a> {
 
     fn require(&mut self, column: &str) {
         self.table.declare(column, |declared| declared.is_required = true);
-        self.violations.push(format!("{} IS NULL", identifier_sql(column)));
+        self.violations.push(is_null(column));
     }
 
     fn add(&mut self, elements: &Elements, if_not_exists: bool) -> Result<(), SqlErrors> {
@@ -208,17 +240,11 @@ impl<'a> Migration<'a> {
                 (can_enforce && !std::mem::replace(nullable, can_enforce || *nullable))
                     .then(|| name.clone()),
             );
-            if can_enforce
-                && self
-                    .table
-                    .attributes
-                    .dropped_columns
-                    .iter()
-                    .any(|dropped| dropped.eq_ignore_ascii_case(name))
-            {
-                self.needs_rewrite(&format!("adding the dropped column '{name}' again"))?;
-                self.table.attributes.dropped_columns.clear();
-            }
+            self.new_names.push(NewName {
+                table: self.table.name.clone(),
+                from: None,
+                to: name.clone(),
+            });
         }
         if !columns.is_empty() || elements.watermark.is_some() {
             self.redefine(&Alteration::Add(columns, elements.watermark.clone()))?;
@@ -255,7 +281,31 @@ impl<'a> Migration<'a> {
         };
         let index = new_index(self.session, &self.table, &clause)?;
         self.table.attributes.indexes.push(index);
+        self.adds_key = true;
         Ok(())
+    }
+
+    /// Stores the rows by the primary key that the statement adds, unless that would change how they are read.
+    /// The key otherwise stays a unique index.
+    pub(crate) fn store_by_key(&mut self) {
+        let table = &mut self.table;
+        let is_plain = !table.constraints.is_append_only
+            && table.partitioned_by.is_empty()
+            && table.watermark.is_none()
+            && !table.columns.iter().any(|column| {
+                column.sql_type.is_json() && table.added_key().contains(&column.name)
+            });
+        let is_key = |index: &Index| index.unique == Some(Uniqueness::PrimaryKey);
+        let Some(position) = table.attributes.indexes.iter().position(is_key).filter(|_| is_plain)
+        else {
+            return;
+        };
+        let index = table.attributes.indexes.remove(position);
+        table.primary_key = index.columns;
+        table.attributes.declarations.key_name = Some(index.name);
+        table.constraints.is_key_enforced = true;
+        table.options.extend(UPSERTS.map(|(key, value)| (key.to_owned(), value.to_owned())));
+        self.rewrite.get_or_insert_with(|| "adding a primary key".to_owned());
     }
 
     /// Applies constraints as CREATE TABLE does, and notes what the existing rows then need.

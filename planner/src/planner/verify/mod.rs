@@ -210,8 +210,7 @@ impl ScriptPlanner<'_> {
             select(&relation_sql(&table.name))
         };
         let plan = |text: &str| self.batch_query(&session, &self.resolved(&session, text)?);
-        let queries =
-            [plan(&select(&as_written(&session, &target.input, &table)))?, plan(&stored)?];
+        let queries = [plan(&select(&as_written(&session, &target, &table)))?, plan(&stored)?];
         Ok(([table, compared], queries))
     }
 
@@ -251,17 +250,24 @@ impl ScriptPlanner<'_> {
 }
 
 /// Returns the SQL of a sink's input, with its intervals and times in the types of the sink's target.
-fn as_written(session: &Session, input: &str, target: &TableDefinition) -> String {
+fn as_written(
+    session: &Session,
+    sink: &rainstorm_catalog::SinkTarget,
+    target: &TableDefinition,
+) -> String {
+    let input = &sink.input;
     let Some(table) = session.table(input) else { return relation_sql(input) };
     let converted = |column: &rainstorm_catalog::Column| {
-        let own = table.columns.iter().find(|own| own.name == column.name)?;
-        let name = identifier_sql(&column.name);
+        let own = table.columns.iter().find(|own| own.name == sink.input_column(&column.name))?;
+        let name = identifier_sql(&own.name);
         let value = match own.sql_type.leaf() {
             SqlType::Interval => format!("postgres_text({name}, 'UTC', false)"),
             SqlType::Time(_) => format!("CAST({name} AS {})", column.type_sql()),
-            _ => return None,
+            _ => name.clone(),
         };
-        (own.data_type != column.data_type).then(|| format!("{value} AS {name}"))
+        let value = if own.data_type == column.data_type { name } else { value };
+        let alias = identifier_sql(&column.name);
+        (value != alias).then(|| format!("{value} AS {alias}"))
     };
     if !target.columns.iter().any(|column| converted(column).is_some()) {
         return relation_sql(input);

@@ -82,7 +82,7 @@ pub(crate) struct ScriptPlanner {
     pub(crate) members: MembershipRef,
     files: Arc<dyn ObjectStore>,
     /// The stores of the tables whose columns are inferred.
-    storage: Storage,
+    pub(crate) storage: Storage,
     /// The name under which this master opens checkpoint stores.
     writer: String,
     pub(crate) hosts: OnceLock<Hosts>,
@@ -94,7 +94,10 @@ impl ScriptPlanner {
         let planner = Self::without_timeline(node, workers);
         Self {
             catalog: planner.catalog.in_cluster(timeline),
-            storage: planner.storage.with_extension(Arc::clone(timeline)),
+            storage: planner
+                .storage
+                .with_extension(Arc::clone(timeline))
+                .with_extension(crate::inference::LeaderJobs::default()),
             ..planner
         }
     }

@@ -7,8 +7,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use crate::session::uncommitted::changed_tables;
 use object_store::ObjectStore;
 use rainstorm_base::format::Format;
+use rainstorm_catalog::{Catalog, Column};
 use rainstorm_core::Error;
 use rainstorm_core::connector::options::WatermarkOptions;
 use rainstorm_core::graph::JobGraph;
@@ -38,6 +40,27 @@ struct Started {
     definitions: Definitions,
     /// `None` if it has no checkpoint.
     choices: Option<PlanChoices>,
+}
+
+fn needs_upgrade(feature: &str) -> Stop {
+    let message = format!(
+        "{feature} cannot be used while a node of release 0.4 is a member of the cluster; finish the upgrade first"
+    );
+    Error::Invalid(message).into()
+}
+
+/// Returns whether a table gets ids, fills or wider types, with which release 0.4 would misread its files.
+fn changes_columns_in_place(before: &Catalog, after: &Catalog) -> bool {
+    changed_tables(after, before).into_iter().any(|new| {
+        let old = before
+            .exact_table(&new.name)
+            .filter(|old| old.options.get("path") == new.options.get("path"));
+        let is_widened = |old: &Column| {
+            new.column_with_id(&old.name).is_some_and(|new| old.is_narrower_than(new))
+        };
+        !new.attributes.stored.is_empty()
+            || old.is_some_and(|old| old.managed().is_some() && old.columns.iter().any(is_widened))
+    })
 }
 
 impl ScriptPlanner {
@@ -115,16 +138,21 @@ impl ScriptPlanner {
         request: &ExecuteRequest,
         started: Started,
     ) -> Result<Planned, Stop> {
-        if current.jobs().next().is_none() || !self.members.has_release("0.4") {
+        let has_jobs = current.jobs().next().is_some();
+        let before = current.shared_catalog().filter(|before| before.catalog != *current.catalog());
+        if !has_jobs && before.is_none() || !self.members.has_release("0.4") {
+            return Ok(current);
+        } else if before
+            .is_some_and(|before| changes_columns_in_place(&before.catalog, current.catalog()))
+        {
+            return Err(needs_upgrade("this change of a column"));
+        } else if !has_jobs {
             return Ok(current);
         }
         let has_pool = current.replan_inputs.pools.iter().any(|pool| !pool.is_default());
         let feature = current.jobs().find_map(|(job, _)| new_feature(&job.graph));
         if let Some(feature) = feature.or(has_pool.then_some("a pool")) {
-            let message = format!(
-                "{feature} cannot be used while a node of release 0.4 is a member of the cluster; finish the upgrade first"
-            );
-            return Err(Error::Invalid(message).into());
+            return Err(needs_upgrade(feature));
         }
         let has_checkpoint = started.choices.is_some();
         let previous = Started { version: SemanticsVersion::V4, ..started };

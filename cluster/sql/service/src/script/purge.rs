@@ -5,19 +5,17 @@
 //! that is gone, so that a later leader finishes the deletion. The mark precedes the change of the
 //! catalog, unless an earlier statement of the script, which may be copying the rows, could fail.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use crate::table_paths::uses_directory;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use object_store::ObjectStoreExt as _;
 use object_store::path::Path;
 use rainstorm_base::format::Format;
 use rainstorm_base::time::TimestampMs;
 use rainstorm_catalog::{DroppedTable, Materialization};
-use rainstorm_core::graph::{JobGraph, SinkTarget};
 use rainstorm_core::{Error, Result};
-use rainstorm_filesystem::overlap;
 use rainstorm_jobs::JobState;
 use rainstorm_planner::steps::{PipelineStep, Purge, Step, ViewAction};
 use rainstorm_proto::client::execute_event::Event;
@@ -242,7 +240,7 @@ impl Purges {
         for job in jobs.iter().filter(|job| !self.pipelines.views.has_job(&job.name)) {
             let running = self.pipelines.jobs.find(&job.id).filter(|it| !it.state().is_end());
             let is_user = match running.and_then(|it| it.scalable()) {
-                Some(scalable) => uses(&scalable.graph, directory),
+                Some(scalable) => uses_directory(&scalable.graph, directory),
                 None if job.is(JobState::Suspended) => {
                     let record = self.pipelines.node.job_records().read(&job.name).await?;
                     record.definitions().catalog.contains(directory_records::name_of(directory))
@@ -290,16 +288,4 @@ impl Purges {
         let deleted = deleted.try_collect::<Vec<_>>().await;
         deleted.map(drop).map_err(|error| Error::storage("delete the files of a table", error))
     }
-}
-
-/// Returns whether a job may read or write a directory.
-fn uses(graph: &JobGraph, directory: &str) -> bool {
-    let at = BTreeMap::from([("path".to_owned(), directory.to_owned())]);
-    graph.stages.iter().any(|stage| {
-        let is_read = stage.source.as_ref().is_some_and(|source| overlap(&source.options, &at));
-        is_read
-            || stage.sink.as_ref().is_some_and(|sink| {
-                matches!(&sink.target, SinkTarget::Connector { options, .. } if overlap(options, &at))
-            })
-    })
 }

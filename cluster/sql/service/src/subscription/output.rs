@@ -84,7 +84,7 @@ impl Subscriber {
     ) -> Result<(), Stop> {
         if timeline.is_replaced(relation.url()) {
             for field in self.named_columns() {
-                if let Some(cause) = past_difference(field, &relation.schema) {
+                if let Some(cause) = past_difference(&field, &relation.schema) {
                     return Err(
                         self.ended(&format!("it reads the column '{}', but {cause}", field.name()))
                     );
@@ -99,14 +99,19 @@ impl Subscriber {
     }
 
     /// Returns the columns that the statement names.
-    fn named_columns(&self) -> impl Iterator<Item = &FieldRef> {
+    fn named_columns(&self) -> Vec<FieldRef> {
         let filter = self.subscription.options.filter.iter();
-        self.subscription.columns().iter().chain(filter.flat_map(|filter| filter.columns.fields()))
+        self.subscription
+            .columns()
+            .iter()
+            .chain(filter.flat_map(|filter| filter.columns.fields()))
+            .cloned()
+            .collect()
     }
 
     /// Fails unless these columns include those that the statement names.
     pub(super) fn check_columns(&self, columns: &arrow::datatypes::Schema) -> Result<(), Stop> {
-        let lost = self.named_columns().find(|field| {
+        let lost = self.named_columns().into_iter().find(|field| {
             !columns
                 .field_with_name(field.name())
                 .is_ok_and(|it| it.data_type() == field.data_type())
@@ -265,7 +270,8 @@ impl Subscriber {
             });
         let times = Int64Array::from_value(time as i64, rows.num_rows());
         let mut columns: Vec<ArrayRef> = vec![Arc::new(ops), Arc::new(times)];
-        columns.extend_from_slice(&rows.columns()[..self.subscription.columns().len()]);
+        let own = columns.len() + usize::from(positions.is_some());
+        columns.extend_from_slice(&rows.columns()[..schema.fields().len() - own]);
         columns.extend(positions);
         let rows = RecordBatch::try_new(Arc::clone(schema), columns).map_err(failed)?;
         self.in_time(send_rows(&self.events, &rows)).await

@@ -11,6 +11,7 @@ mod statuses;
 
 use std::sync::{Arc, Weak};
 
+use crate::inference::LeaderJobs;
 use rainstorm_core::{Error, Result};
 use rainstorm_master::context::Context;
 use rainstorm_master::driver::JobRunner;
@@ -48,6 +49,9 @@ impl Pipelines {
         runner: &JobRunner,
         scripts: &Weak<Scripts>,
     ) -> Arc<Self> {
+        if let Some(LeaderJobs(known)) = planner.storage.extension() {
+            known.get_or_init(|| Arc::downgrade(jobs));
+        }
         Arc::new(Self {
             node: node.clone(),
             jobs: Arc::clone(jobs),

@@ -4,6 +4,7 @@ use arrow::array::RecordBatch;
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use rainstorm_core::Error;
+use rainstorm_core::connector::stored_columns::shown_name;
 use rainstorm_core::connector::timeline::Definition;
 
 use crate::events::{Stop, with_state};
@@ -23,7 +24,7 @@ pub(super) fn null_value(
     let message = format!(
         "insert into table '{}': column '{}' is NOT NULL, but the query produced a NULL in row ({})",
         table.name,
-        table.schema.field(column).name(),
+        shown_name(table.schema.field(column)),
         row_text(rows, row)
     );
     with_state(sql_state::NOT_NULL_VIOLATION, message)
@@ -46,7 +47,7 @@ pub(in crate::script) fn commit_failed(error: Error) -> Stop {
 
 /// `key` is the result of [`values_text`], if the key is known.
 pub(super) fn duplicate_key(table: &Definition, key: Option<String>) -> Stop {
-    let key = key.unwrap_or_else(|| format!("({})", table.key_names().join(", ")));
+    let key = key.unwrap_or_else(|| format!("({})", table.shown_key_names().join(", ")));
     let message = format!("duplicate key {key} violates the primary key of table '{}'", table.name);
     with_state(sql_state::UNIQUE_VIOLATION, message)
 }
@@ -63,7 +64,7 @@ pub(super) fn affected_twice(table: &Definition, key: &str) -> Stop {
 /// Formats a row of some columns with their names, as in `(email)=(a@b)`.
 pub(super) fn values_text(values: &RecordBatch, row: usize) -> String {
     let names: Vec<_> =
-        values.schema_ref().fields().iter().map(|field| field.name().as_str()).collect();
+        values.schema_ref().fields().iter().map(|field| shown_name(field)).collect();
     format!("({})=({})", names.join(", "), row_text(values, row))
 }
 
