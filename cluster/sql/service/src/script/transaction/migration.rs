@@ -52,8 +52,10 @@ impl Scripts {
 
     /// Refuses to check or convert the rows of a table that a job writes, because jobs take no locks.
     pub(in crate::script) fn check_no_job_writes(&self, planned: &Planned) -> Result<(), Stop> {
-        let migrates =
-            |step: &Step| matches!(step, Step::Write(write) if write.purpose != Purpose::Statement);
+        let migrates = |step: &Step| match step {
+            Step::Write(write) => write.purpose != Purpose::Statement,
+            other => matches!(other, Step::Transaction(TransactionStep::Truncate(_))),
+        };
         let Some(before) = planned.shared_catalog().filter(|_| planned.steps.iter().any(migrates))
         else {
             return Ok(());

@@ -93,7 +93,7 @@ pub(super) type Changes = BTreeMap<String, TableChanges>;
 #[derive(Debug, Clone)]
 pub(super) struct TableChanges {
     pub(super) table: Arc<Definition>,
-    /// Rows in memory, in the order of their statements.
+    /// In the order of their statements. Only a table that the transaction has to itself has files among them.
     pub(super) parts: Vec<Part>,
     pub(super) is_update: bool,
     pub(super) has_versions: bool,
@@ -117,7 +117,8 @@ struct Savepoint {
 impl State {
     /// Returns the memory of its changes.
     fn changed_bytes(&self) -> usize {
-        let rows: u64 = self.changes.values().flat_map(|own| &own.parts).map(Part::bytes).sum();
+        let parts = self.changes.values().flat_map(|own| &own.parts);
+        let rows: u64 = parts.filter(|part| matches!(part, Part::Rows(_))).map(Part::bytes).sum();
         rows as usize + self.written_bytes
     }
 }
@@ -229,7 +230,7 @@ impl Transaction {
         }
     }
 
-    /// Adds the changes of a statement, whose parts must be in memory.
+    /// Adds the changes of a statement.
     pub(in crate::script) fn add(
         &self,
         plan: &WritePlan,

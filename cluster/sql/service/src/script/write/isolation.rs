@@ -37,11 +37,20 @@ impl Writer {
         self.wait_for(Lock::Table(TableId::of(self.plan.table.url()), mode)).await
     }
 
+    /// Returns whether its transaction has the table to itself. It then locks no rows, and keeps large changes in files.
+    pub(super) fn is_alone(&self) -> bool {
+        let exclusive = Lock::Table(TableId::of(self.plan.table.url()), LockMode::AccessExclusive);
+        // Nobody else knows the directory of a rewrite.
+        self.transaction.is_some()
+            && (self.plan.purpose == Purpose::Alteration || self.locks.holds(exclusive))
+    }
+
     /// Returns the statement's transaction if that is implicit, and has no room for these rows.
     pub(super) fn overflows(&self, rows: &Collected) -> Option<&Arc<Transaction>> {
         let count: u64 = rows.removed.iter().chain(&rows.added).map(Part::rows).sum();
         self.transaction.as_ref().filter(|transaction| {
             transaction.is_implicit
+                && !self.is_alone()
                 && self.plan.purpose == Purpose::Statement
                 && !transaction.has_room(count as usize, rows.bytes, self.limits.bytes_max)
         })
@@ -66,7 +75,7 @@ impl Writer {
     ) -> Result<Option<Lock>, Stop> {
         let (table, keeps) = (&self.plan.table, self.transaction.is_some());
         let id = TableId::of(table.url());
-        if !keeps && !self.locks.sees_row_locks(id) {
+        if (!keeps || self.is_alone()) && !self.locks.sees_row_locks(id) {
             return Ok(None);
         }
         if keeps {
@@ -90,10 +99,11 @@ impl Writer {
         Ok(None)
     }
 
-    /// Returns the locks of existing rows. Without a key, the first column stands for a row, because it stays
+    /// Returns the locks of existing rows. Without any primary key, the first column stands for a row, because it stays
     /// the same when columns are added.
     fn row_hashes(&self, rows: &RecordBatch) -> Result<Vec<u64>> {
-        let key = &self.plan.table.key;
+        let added = self.plan.unique.iter().find(|index| index.is_primary);
+        let key = added.map_or(&self.plan.table.key, |index| &index.columns);
         hashes(rows, if key.is_empty() { &[0] } else { &key[..] }.iter().copied())
     }
 

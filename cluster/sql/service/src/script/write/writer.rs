@@ -355,7 +355,7 @@ impl Writer {
         let Prepared { write, receipt, written, guards, .. } = prepared;
         if let Some(transaction) = &self.transaction {
             let mut write = write;
-            if write.parts.iter().any(|part| matches!(part, Part::File(_))) {
+            if !self.is_alone() && write.parts.iter().any(|part| matches!(part, Part::File(_))) {
                 write.parts = offload(self.clone().load(write.parts)).await?;
             }
             return transaction.add(&self.plan, write, written, self.bytes_max()).map(|()| None);
