@@ -8,7 +8,7 @@ use rainstorm_core::connector::{ConnectorContext, TableOptions};
 use tokio_postgres::types::Type;
 
 use super::Jdbc;
-use super::options::{JdbcTable, TABLE};
+use super::options::{GUARANTEE, JdbcTable, TABLE};
 use super::sink::compared_type;
 use crate::Values;
 use crate::catalog::{RemoteTable, name_parts};
@@ -26,7 +26,8 @@ const FACTS: &str = "WITH RECURSIVE edges (parent, child) AS (
         (SELECT min(a.attname::text) FROM pg_attribute a JOIN reached r ON r.oid = a.attrelid
             WHERE a.attnum > 0 AND NOT a.attisdropped AND a.attname::text <> ALL ($2)),
         (SELECT min(c.conrelid::regclass::text) FROM pg_constraint c JOIN reached r ON r.oid = c.confrelid
-            WHERE c.contype = 'f' AND c.confdeltype IN ('c', 'n', 'd'))";
+            WHERE c.contype = 'f' AND c.confdeltype IN ('c', 'n', 'd')),
+        (SELECT timeline_id::text FROM pg_control_checkpoint())";
 
 #[async_trait]
 impl Verification for Jdbc {
@@ -41,6 +42,17 @@ impl Verification for Jdbc {
     fn may_share_rows(&self, one: &Values, other: &Values) -> bool {
         let name = |options: &Values| name_parts(&options.get(TABLE.key)?.to_lowercase()).pop();
         name(one) == name(other)
+    }
+
+    fn cascades_unordered(&self, own: &Values, cascades_to: &str, other: &Values) -> bool {
+        let has_ledger = |options: &Values| {
+            options.get(GUARANTEE.key).is_some_and(|value| value == "exactly-once")
+        };
+        let table = Values::from([(TABLE.key.to_owned(), cascades_to.to_owned())]);
+        // A sink orders the changes within its own table.
+        self.may_share_rows(&table, other)
+            && !self.may_share_rows(&table, own)
+            && !(has_ledger(own) && has_ledger(other))
     }
 
     async fn inspect(
@@ -58,6 +70,11 @@ impl Verification for Jdbc {
         let values = [(&remote.oid as _, Type::OID), (&written as _, Type::TEXT_ARRAY)];
         let facts = connection.query_typed_one(FACTS, &values).await.map_err(of_client)?;
         connection.run("COMMIT").await?;
-        Ok(TargetFacts { ids: facts.get(0), other_column: facts.get(1), cascades_to: facts.get(2) })
+        Ok(TargetFacts {
+            ids: facts.get(0),
+            other_column: facts.get(1),
+            cascades_to: facts.get(2),
+            history: facts.get(3),
+        })
     }
 }

@@ -23,6 +23,11 @@ pub trait Verification: Sync {
     /// does not give the [ids](TargetFacts::ids) of one.
     fn may_share_rows(&self, one: &Values, other: &Values) -> bool;
 
+    /// Returns whether another sink writes the table to which the deletions of a sink cascade, without those waiting for it.
+    fn cascades_unordered(&self, _own: &Values, _cascades_to: &str, _other: &Values) -> bool {
+        false
+    }
+
     /// Asks the server about a table, without changing it.
     async fn inspect(
         &self,
@@ -37,6 +42,8 @@ pub struct TargetFacts {
     /// Identifies each place that stores its rows, however the options spell the address. Two places overlap if
     /// one id begins with the other. It is empty if the server does not tell.
     pub ids: Vec<String>,
+    /// Changes if the server may have lost rows although the ids are the same, as after a recovery to an earlier time.
+    pub history: Option<String>,
     /// A column that the sink does not write.
     pub other_column: Option<String>,
     /// A table whose rows a foreign key deletes or changes when a row of this table is deleted.

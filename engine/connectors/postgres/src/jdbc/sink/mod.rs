@@ -7,6 +7,7 @@
 
 mod conversion;
 mod direct;
+mod foreign_keys;
 mod pipeline;
 mod record;
 mod statements;
@@ -20,6 +21,7 @@ use arrow::datatypes::SchemaRef;
 use async_trait::async_trait;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::outbox::{Outbox, Stager, Staging};
+use rainstorm_core::connector::timeline::ManagedSink;
 use rainstorm_core::connector::{
     CommitId, Committable, ConnectorContext, SINK_DEAD_LETTER_TABLE, Sink, SinkRef, SinkWriter,
 };
@@ -43,6 +45,8 @@ use crate::error::Context;
 struct SinkTable {
     jdbc: JdbcTable,
     layout: Layout,
+    /// Whether CREATE SINK has started the job, which then waits for other sinks instead of failing.
+    is_sink: bool,
 }
 
 impl SinkTable {
@@ -65,8 +69,12 @@ pub(super) fn create(spec: &SinkSpec, context: &ConnectorContext) -> OptionResul
     };
     let columns = spec.schema.fields().iter().map(|field| field.name().clone()).collect();
     let layout = Layout { columns, key: primary_key.clone() };
-    let table =
-        Arc::new(SinkTable { jdbc: JdbcTable::parse(&spec.table, options, context)?, layout });
+    let is_sink = matches!(ManagedSink::of(options), Ok(Some(mark)) if mark.is_external);
+    let table = Arc::new(SinkTable {
+        jdbc: JdbcTable::parse(&spec.table, options, context)?,
+        layout,
+        is_sink,
+    });
     let options = Options::new(options);
     if table.jdbc.database.is_read_only {
         return Err(

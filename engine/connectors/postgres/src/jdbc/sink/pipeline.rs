@@ -23,6 +23,8 @@ const OVERLAP_PERIOD: Duration = Duration::from_secs(10);
 const SHORT_PAUSE: Duration = Duration::from_secs(2);
 /// The pause after a second connection has failed, or has waited in vain.
 const LONG_PAUSE: Duration = Duration::from_mins(1);
+/// How long a sink gives other sinks to release the rows that it deletes, before it tries again.
+const DELETION_PAUSE: Duration = Duration::from_secs(1);
 
 pub(super) struct Pipeline {
     table: Arc<SinkTable>,
@@ -70,7 +72,7 @@ impl Pipeline {
         let (table, retries) = (Arc::clone(&self.table), self.retries);
         let task = rainstorm_base::spawn(async move {
             if let Some(sent) = sent {
-                match commit(sent).await {
+                match commit(&table, sent).await {
                     // This early attempt does not count as a retry.
                     Err(error) if is_transient(&error) => {}
                     committed => return committed,
@@ -155,11 +157,19 @@ async fn write(
         }
     };
     transactions.send(records).await?;
-    commit(transactions).await
+    commit(table, transactions).await
 }
 
-async fn commit(mut transactions: Transactions) -> Result<Transactions> {
-    transactions.apply().await?;
+async fn commit(table: &SinkTable, mut transactions: Transactions) -> Result<Transactions> {
+    let waits = if table.is_sink {
+        transactions.apply_in_turn(None).await?
+    } else {
+        transactions.apply().await.map(|()| None)?
+    };
     transactions.commit().await?;
+    if let Some(reason) = waits {
+        table.jdbc.database.server.context.clock.sleep(DELETION_PAUSE).await;
+        return Err(reason);
+    }
     Ok(transactions)
 }

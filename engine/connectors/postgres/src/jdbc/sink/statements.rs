@@ -35,6 +35,8 @@ pub(super) struct Statements {
     /// These two apply the temporary table.
     pub(super) delete: String,
     pub(super) insert: String,
+    /// The end of a query, from FROM on, that has each row `t` which `delete` deletes.
+    pub(super) deleted_rows: String,
     /// Replaces `insert` if that violates a unique index. `None` without a key.
     pub(super) insert_in_order: Option<String>,
 }
@@ -64,6 +66,7 @@ impl Statements {
             copy_changes: format!("COPY {changes} ({names}) FROM STDIN"),
             delete_null_keys: String::new(),
             delete: String::new(),
+            deleted_rows: String::new(),
             insert: format!("{insert} FROM {changes} ORDER BY {NUMBER}"),
             insert_in_order: None,
             changes: changes.clone(),
@@ -76,13 +79,7 @@ impl Statements {
         others.retain(|column| key.iter().all(|part| part.name != column.name));
         let assign = |from: &str| list(&others, ", ", |name| format!("{name} = {from}.{name}"));
         let same_key = list(&key, " AND ", |name| format!("t.{name} = c.{name}"));
-        let has_null = |of: &str| list(&key, " OR ", |name| format!("{of}.{name} IS NULL"));
-        let is_same = list(&key, " AND ", |name| format!("t.{name} IS NOT DISTINCT FROM c.{name}"));
-        statements.delete_null_keys = format!(
-            "DELETE FROM {target} t WHERE ({}) AND EXISTS (SELECT FROM {changes} c WHERE ({}) AND {is_same})",
-            has_null("t"),
-            has_null("c")
-        );
+        statements.delete_null_keys = delete_null_keys(target, &changes, &key);
         let key = list(&key, ", ", str::to_owned);
         let last = format!(
             "(SELECT DISTINCT ON ({key}) * FROM {changes} ORDER BY {key}, {NUMBER} DESC) c"
@@ -91,6 +88,7 @@ impl Statements {
         statements.copy_changes = format!("COPY {changes} ({names}, {KEEPS}) FROM STDIN");
         statements.delete =
             format!("DELETE FROM {target} t USING {last} WHERE NOT c.{KEEPS} AND {same_key}");
+        statements.deleted_rows = format!("{target} t, {last} WHERE NOT c.{KEEPS} AND {same_key}");
         let upsert = |rows: &str| {
             let insert = format!("{insert} FROM {rows} WHERE {KEEPS}");
             // ON CONFLICT cannot use a deferrable index.
@@ -111,6 +109,16 @@ impl Statements {
         statements.insert = upsert(&last);
         Ok(statements)
     }
+}
+
+fn delete_null_keys(target: &str, changes: &str, key: &[&RemoteColumn]) -> String {
+    let has_null = |of: &str| list(key, " OR ", |name| format!("{of}.{name} IS NULL"));
+    let is_same = list(key, " AND ", |name| format!("t.{name} IS NOT DISTINCT FROM c.{name}"));
+    format!(
+        "DELETE FROM {target} t WHERE ({}) AND EXISTS (SELECT FROM {changes} c WHERE ({}) AND {is_same})",
+        has_null("t"),
+        has_null("c")
+    )
 }
 
 /// Returns a block that upserts the rows one by one, so that a unique value can pass from one row to

@@ -205,7 +205,11 @@ impl Session for LaneSession {
             if locked.map_err(of_client)? == 0 {
                 return Err(transient("another session has taken over"));
             }
-            transactions.apply().await?;
+            if !table.is_sink {
+                transactions.apply().await?;
+            } else if let Some(reason) = transactions.apply_in_turn(Some(&ledger.table)).await? {
+                return transactions.commit().await.and(Err(reason));
+            }
             ledger.put(&transactions.connection, key, value).await?;
             transactions.commit().await
         })

@@ -6,9 +6,10 @@
 
 use std::sync::Arc;
 
+use super::foreign_keys::Deletions;
 use bytes::Bytes;
 use futures::SinkExt;
-use rainstorm_core::Result;
+use rainstorm_core::{Error, Result};
 use tokio_postgres::error::SqlState;
 use tokio_postgres::types::Type;
 
@@ -190,18 +191,44 @@ impl Transactions {
 
     /// Applies the changes that have been sent. The transaction stays open.
     pub(super) async fn apply(&mut self) -> Result<()> {
+        let Some(statements) = self.begin_applying().await? else { return Ok(()) };
+        if std::mem::take(&mut self.has_deletions) {
+            self.connection.run(&statements.delete).await?;
+        }
+        self.upsert(&statements).await
+    }
+
+    /// Like [`apply`](Self::apply), but it leaves out the deletions if they must wait for another sink.
+    /// It then returns the reason.
+    pub(super) async fn apply_in_turn(&mut self, ledger: Option<&str>) -> Result<Option<Error>> {
+        let Some(statements) = self.begin_applying().await? else { return Ok(None) };
+        let has_deletions = std::mem::take(&mut self.has_deletions);
+        let deletions = Deletions {
+            connection: &self.connection,
+            statements: &statements,
+            table: self.table.oid,
+            ledger,
+        };
+        let must_wait = has_deletions && deletions.try_apply(false).await?.is_some();
+        self.upsert(&statements).await?;
+        if must_wait { deletions.try_apply(true).await } else { Ok(None) }
+    }
+
+    /// Returns the statements, if the temporary table has changes.
+    async fn begin_applying(&mut self) -> Result<Option<Arc<Statements>>> {
         self.begin().await?;
         let (Some(Destination::TemporaryTable), Some(statements)) =
             (self.destination.take(), &self.statements)
         else {
-            return Ok(());
+            return Ok(None);
         };
         if std::mem::take(&mut self.has_null_keys) {
             self.connection.run(&statements.delete_null_keys).await?;
         }
-        if std::mem::take(&mut self.has_deletions) {
-            self.connection.run(&statements.delete).await?;
-        }
+        Ok(Some(Arc::clone(statements)))
+    }
+
+    async fn upsert(&self, statements: &Statements) -> Result<()> {
         let Some(in_order) = &statements.insert_in_order else {
             return self.connection.run(&statements.insert).await;
         };
