@@ -107,7 +107,8 @@ def test_a_deleted_index_and_an_alias_of_several_indexes_are_reported(api, index
     assert "ada:******@" in str(api.sql("SHOW CREATE SINK s"))
     index.server.call("DELETE", index.name)
     api.sql("UPDATE t SET v = 'a'; FLUSH")
-    await_status(api, "has been deleted")
+    await_status(api, "written to its table again")
+    assert values(index) == {"1": "a", "2": "a"}
     index.server.call("DELETE", index.name)
     for number in range(2):
         aliases = {index.name: {"is_write_index": number == 1}}
@@ -233,8 +234,8 @@ def test_redis_checks_the_login_and_the_generation(api, certificate, tmp_path):
         wait_until("it continues", lambda: values(keys)["1"] == "new")
         valkey.client.flushall()
         api.sql("UPDATE t SET v = 'last' WHERE id = 1")
-        await_status(api, "Redis has lost")
-        assert verdict(api, "s REPAIR") == ("repaired", 1)
+        await_status(api, "written to its table again")
+        assert verdict(api, "s") == ("equal", 0)
         assert values(keys) == {"1": "last", "2": "2"}
 
 

@@ -147,7 +147,8 @@ impl Master {
         self.delete_needless_files(false);
     }
 
-    /// Deletes, in the background, the files of purged, expired and temporary tables, and replaced files. No
+    /// Deletes, in the background, the files of purged, expired and temporary tables, and replaced files, and
+    /// repairs the replaced tables of sinks. No
     /// session of an earlier leader returns to a cluster that `is_embedded`.
     #[doc(hidden)]
     pub fn delete_needless_files(&self, is_embedded: bool) {
@@ -157,6 +158,7 @@ impl Master {
         pipelines.spawn(scripts().expire_dropped_tables());
         pipelines.spawn(scripts().delete_temporary_tables(is_embedded));
         pipelines.spawn(scripts().sweep_quiet_tables());
+        pipelines.spawn(scripts().heal_sinks());
     }
 
     /// Lists the dropped tables whose files are kept.

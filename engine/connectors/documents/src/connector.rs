@@ -196,7 +196,8 @@ impl Verification for DocumentConnector {
         context: &ConnectorContext,
     ) -> Result<TargetFacts> {
         let store = (self.store)(self.name, &Options::new(&table.options))?;
-        let id = store.connect(context).await?.id().await;
-        Ok(TargetFacts { ids: id.into_iter().collect(), ..TargetFacts::default() })
+        let mut connection = store.connect(context).await?;
+        let ids = connection.id().await.into_iter().collect();
+        Ok(TargetFacts { ids, history: connection.history().await?, ..TargetFacts::default() })
     }
 }

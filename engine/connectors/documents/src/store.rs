@@ -88,6 +88,11 @@ pub(crate) trait Connection: Send {
     /// Identifies the store by whichever address it was reached, unless the server does not tell this user.
     async fn id(&mut self) -> Option<String>;
 
+    /// Returns a text that changes if the store loses all its documents but keeps its id.
+    async fn history(&mut self) -> Result<Option<String>> {
+        Ok(None)
+    }
+
     /// Returns the number of stored documents.
     async fn count(&mut self) -> Result<i64>;
 

@@ -37,6 +37,8 @@ pub(super) struct Caller {
     pub(super) limits: TransactionLimits,
     /// The timestamp of the script's last write.
     pub(super) written: Floor,
+    /// Whether the leader itself runs the script, to repair the replaced table of a sink.
+    pub(super) is_healing: bool,
 }
 
 impl Caller {
@@ -60,6 +62,7 @@ impl Caller {
             transaction: transaction.into(),
             limits: planned.transaction_limits(),
             written: Floor::default(),
+            is_healing: request.variables.contains_key(super::verify::healing::HEALING_VARIABLE),
         }
     }
 

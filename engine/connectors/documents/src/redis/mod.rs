@@ -174,6 +174,12 @@ impl Connection for KeyspaceConnection {
         Some(format!("{process}/{}/{}", self.client.database, self.prefix))
     }
 
+    async fn history(&mut self) -> Result<Option<String>> {
+        self.client
+            .query(cmd("HGET").arg(format!("{GENERATIONS}{}", self.prefix)).arg("first"))
+            .await
+    }
+
     async fn count(&mut self) -> Result<i64> {
         while self.next_keys().await?.is_some() {}
         Ok(self.seen.len() as i64)

@@ -11,6 +11,8 @@ if writer ~= '' then
     return previous
   end
   redis.call('HSET', KEYS[1], writer, generation)
+  -- The first generation shows whether the database has been emptied since.
+  redis.call('HSETNX', KEYS[1], 'first', generation)
 end
 local at = 3
 for index = 2, #KEYS do

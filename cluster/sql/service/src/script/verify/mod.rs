@@ -4,6 +4,7 @@
 //! `merge` compares them, and `repair` corrects the table of a sink. It deletes no rows while `sharing` finds that
 //! others may need them. A further comparison shows whether a repair has worked.
 
+pub(super) mod healing;
 mod merge;
 mod queries;
 mod repair;
@@ -164,7 +165,9 @@ impl ScriptRun {
         let sink = view_of(check, catalog)?;
         let mut sharing = None;
         let mut deletions = Deletions::All;
-        if !verify.deletes_extra_rows && check.key_length > 0 {
+        if self.session.is_healing {
+            deletions = Deletions::None;
+        } else if !verify.deletes_extra_rows && check.key_length > 0 {
             sharing = why_shared(sink, catalog, &self.scripts.node.connectors).boxed().await;
             deletions = if sharing.is_some() { Deletions::None } else { Deletions::Own };
         }
@@ -174,6 +177,12 @@ impl ScriptRun {
         };
         let compare =
             |pass, pause| self.compare(name, check, (&queries, pause), pass, events).boxed();
+        if self.session.is_healing && check.key_length == 0 {
+            let (found, keys) = compare(Pass::Nothing, None).await?;
+            if keys.left_rows > 0 {
+                return Ok(found);
+            }
+        }
         let (found, keys) = compare(Pass::PresentKeys(deletions), None).await?;
         if !found.needs_repair() {
             return Ok(found);

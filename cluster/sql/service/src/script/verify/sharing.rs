@@ -13,14 +13,14 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 const CONCURRENCY: usize = 8;
 
 /// The table of a sink.
-struct Target {
+pub(super) struct Target {
     sink: String,
     table: TableOptions,
     verification: &'static dyn Verification,
 }
 
 impl Target {
-    fn of(sink: &TableDefinition) -> Option<Self> {
+    pub(super) fn of(sink: &TableDefinition) -> Option<Self> {
         Some(Self {
             sink: sink.name.clone(),
             verification: sink.sink_verification()?,
@@ -28,7 +28,7 @@ impl Target {
         })
     }
 
-    async fn inspect(&self, context: &ConnectorContext) -> Result<TargetFacts, String> {
+    pub(super) async fn inspect(&self, context: &ConnectorContext) -> Result<TargetFacts, String> {
         let context = context.for_table(&self.table.options);
         tokio::select! {
             biased;

@@ -50,6 +50,7 @@ impl ScriptRun {
             let apply = Box::pin(scripts.pipelines.apply(step, &audience, events));
             let done = scripts.pipelines.stopped.run_until_cancelled(apply).await;
             done.ok_or_else(resigned)??;
+            Box::pin(scripts.record_target(&step.id)).await;
             if step.action == ViewAction::Resume {
                 Box::pin(scripts.pipelines.await_error_limit(&step.id)).await?;
                 Box::pin(self.await_writes(&step.name)).await?;
