@@ -610,6 +610,34 @@ class DroppedTables(Scenario):
         return {**self.stored_checks(), "orders": query(orders), "temporary": query(kept)}
 
 
+class ColumnIds(Scenario):
+    """A killed leader with renamed, widened and filled columns, under views."""
+
+    crashes = True
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        cluster.sql("""CREATE TABLE t (id INT PRIMARY KEY, a INT, gone INT);
+            INSERT INTO t VALUES (1, 10, 0), (2, 20, 0); ALTER TABLE t COMPACT;
+            CREATE VIEW plain AS SELECT id, a FROM t;
+            CREATE MATERIALIZED VIEW total AS SELECT SUM(a) AS total FROM t""")
+        cluster.sql("""ALTER TABLE t RENAME COLUMN a TO b; ALTER TABLE t DROP COLUMN gone;
+            ALTER TABLE t ADD COLUMN a STRING DEFAULT 'filled'""")
+        cluster.sql("ALTER TABLE t ALTER COLUMN id TYPE BIGINT")
+        cluster.sql("INSERT INTO t VALUES (5000000000, 30, NULL)")
+
+    def stored_checks(self) -> dict[str, Command]:
+        return {"t": query("SELECT id, b, a FROM t"), "plain": query("SELECT id, a FROM plain")}
+
+    def commands(self) -> list[Command]:
+        return [query("UPDATE t SET b = b + 1 WHERE id = 1; ALTER TABLE t COMPACT; FLUSH")]
+
+    def settle(self, cluster: Cluster) -> None:
+        """FLUSH has waited for the view, whose job never finishes."""
+
+    def final_checks(self) -> dict[str, Command]:
+        return {**self.stored_checks(), "total": query("SELECT total FROM total")}
+
+
 class PostgresDialect(Scenario):
     """Definitions in the dialect postgres, a sequence, and a transaction only on the timeline."""
 
@@ -1305,6 +1333,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         LargeGroups("large_groups"),
         DividedViews("divided_views"),
         DroppedTables("dropped_tables"),
+        ColumnIds("column_ids"),
         ExactTypes("exact_types"),
         Dialects("dialects", semantics.PINNED),
         Bounded("bounded", jobs.BOUNDED, resumes_itself=True),

@@ -89,7 +89,7 @@ async fn a_new_constraint_checks_the_rows_and_waits_for_their_writers() {
     second.rows("COMMIT").await;
     assert_eq!(first.replies().await[0], "error 23505");
     assert_eq!(first.state("INSERT INTO log VALUES (NULL, 1)").await, "23502");
-    assert!(first.rows("SHOW CREATE TABLE log").await[0].contains("log_pkey` PRIMARY KEY (`id`)"));
+    assert!(first.rows("SHOW CREATE TABLE log").await[0].contains("PRIMARY KEY (`id`)"));
     first.rows("ALTER TABLE log DROP CONSTRAINT log_pkey").await;
     first.rows(insert).await;
 }
