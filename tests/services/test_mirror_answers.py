@@ -4,6 +4,7 @@ from contextlib import closing
 from decimal import Decimal
 
 import pytest
+from host import wait_until
 from mirror import NATIVE, Mirrored
 
 DIFFERS = "the result may differ from the database's"
@@ -125,7 +126,8 @@ def test_a_value_that_does_not_fit_affects_only_its_readers(postgres, pg):
     pg.assert_same("SELECT id, rate FROM without", "SELECT * FROM shop.without")
 
     postgres.sql("UPDATE t SET due = '2030-01-01', rate = 1 / 3.0 WHERE id = 2")
-    pg.assert_same("SELECT COUNT(due) FROM t", "SELECT * FROM dues")
+    # This session reads the earlier rows of the view until its job has restarted.
+    wait_until("the view has recovered", lambda: pg.sql("SELECT * FROM dues") == [(2,)])
     assert "'0.33333333333333333333'" in pg.warnings("SELECT rate FROM shop.t")
     pg.sql("ALTER SOURCE shop ALTER TABLE t SET ('column-types' = 'rate DOUBLE')")
     assert pg.sql("SELECT rate FROM shop.t WHERE id = 2") == [(1 / 3,)]
