@@ -60,6 +60,7 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
             Ok(Some(sorted_labels(row)))
         }),
         strict("postgres_byte_length", &[Bytes], |row| Ok(Some(row.bytes(0).len() as i64))),
+        strict("postgres_valid_bytes", &[Bytes, Text], valid_bytes),
         strict("postgres_encode", &[Bytes, Text], encode),
         strict("postgres_decode", &[Text, Text], |row| {
             let text: String = row.text(0).split_whitespace().collect();
@@ -86,6 +87,16 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
         }),
         strict("postgres_size", &[Int], |row| Ok(Some(pretty_size(row.int(0))))),
     ]
+}
+
+/// Returns its bytes, unless they are invalid in the encoding UTF8. DECODE would replace those.
+fn valid_bytes(row: Row<'_>) -> Result<Option<Vec<u8>>> {
+    let (bytes, encoding) = (row.bytes(0), row.text(1));
+    let is_utf8 = ["utf8", "utf-8"].iter().any(|name| encoding.eq_ignore_ascii_case(name));
+    if is_utf8 && let Err(error) = str::from_utf8(bytes) {
+        return Err(invalid_input("UTF8", &format!("{:#04x}", bytes[error.valid_up_to()])));
+    }
+    Ok(Some(bytes.to_vec()))
 }
 
 fn encode(row: Row<'_>) -> Result<Option<String>> {
