@@ -30,6 +30,8 @@ FINISHING = {
     "SELECT sum(octet_length(body)) FROM documents GROUP BY id % 1": DOCUMENTS * DOCUMENT_BYTES,
     "SELECT octet_length(body) FROM documents WHERE id = 7": DOCUMENT_BYTES,
     "SELECT sum(octet_length(body)) FROM documents WHERE id <= 500": 500 * DOCUMENT_BYTES,
+    "SELECT max(n + octet_length(body)) "
+    "FROM (SELECT body, row_number() OVER () AS n FROM documents) w": DOCUMENTS + DOCUMENT_BYTES,
     "SELECT sum(length(note)) FROM events": EVENTS * 128,
     "SELECT count(*) FROM events GROUP BY kind": EVENTS // 1000,
     "SELECT id FROM events ORDER BY amount DESC LIMIT 10": EVENTS,
@@ -58,6 +60,8 @@ OTHERS = [
     "SELECT max(n) FROM (SELECT row_number() OVER (PARTITION BY kind ORDER BY note) AS n "
     "FROM events) w",
     "SELECT octet_length(string_agg(body, '')) FROM documents",
+    "SELECT octet_length(string_agg(body, '')) FROM documents WHERE id < 1000 GROUP BY id % 10",
+    "SELECT max(before) FROM (SELECT lag(body) OVER () AS before FROM documents) w",
     "SELECT cardinality(array_agg(note)) FROM events",
     "UPDATE documents SET body = body || '.'",
     "UPDATE events SET amount = amount + 1",

@@ -48,7 +48,9 @@ pub fn own(array: &ArrayRef) -> ArrayRef {
     compact_array(array, Slack { bytes: 0, percent: SLACK_PERCENT })
 }
 
-fn holds_views(data_type: &DataType) -> bool {
+/// Returns whether a type is or contains a view of strings or bytes.
+#[doc(hidden)]
+pub fn holds_views(data_type: &DataType) -> bool {
     match data_type {
         DataType::Utf8View | DataType::BinaryView => true,
         DataType::Struct(fields) => fields.iter().any(|field| holds_views(field.data_type())),

@@ -32,6 +32,7 @@ mod threads;
 mod wide_constants;
 mod wide_rows;
 mod window_memory;
+mod window_strings;
 
 use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex};

@@ -16,7 +16,7 @@ use rainstorm_functions::FramedCall;
 
 use super::computed_keys::ComputedKeys;
 
-/// Turns computed partition and sort keys into columns, and makes calls compute their own frames
+/// Turns computed partition keys, sort keys and filters into columns, and makes calls compute their own frames
 /// [if necessary](FramedCall).
 pub(super) fn prepared(plan: LogicalPlan) -> Result<LogicalPlan> {
     let changed = plan.replace_up_with_subqueries(|node| match &node {
@@ -32,9 +32,9 @@ fn of_node(window: &Window) -> Result<LogicalPlan> {
         window.window_expr.iter().map(|it| it.clone().unalias_nested().data).collect::<Vec<_>>();
     for call in &mut calls {
         let Expr::WindowFunction(call) = call else { continue };
-        let WindowFunctionParams { partition_by, order_by, .. } = &mut call.params;
+        let WindowFunctionParams { partition_by, order_by, filter, .. } = &mut call.params;
         let all = partition_by.iter_mut().chain(order_by.iter_mut().map(|sort| &mut sort.expr));
-        all.for_each(|key| keys.take(key));
+        all.chain(filter.as_deref_mut()).for_each(|key| keys.take(key));
     }
     let results = &window.schema.fields()[window.input.schema().fields().len()..];
     let input = keys.add_to(&window.input)?;

@@ -24,6 +24,8 @@ use rainstorm_core::batch::size::row_bytes;
 use rainstorm_core::sync::lock;
 use rainstorm_core::traverse::Traverse as _;
 
+use super::window_strings::WindowStrings;
+
 /// The name of the memory consumer.
 pub(super) const CONSUMER: &str = "Window";
 /// A window operator holds the rows twice: as they arrived, and concatenated by partition.
@@ -40,17 +42,19 @@ const RECOMPUTE: ReplaceChildrenOptions =
 /// Fails if DataFusion rejects the changed plan.
 pub(super) fn counted(plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
     let counted = plan.transform_up(|node| {
-        let (results, keeps_all) = if let Some(window) = node.downcast_ref::<WindowAggExec>() {
-            (window.window_expr().len(), true)
+        let (results, strings) = if let Some(window) = node.downcast_ref::<WindowAggExec>() {
+            (window.window_expr().len(), None)
         } else if let Some(window) = node.downcast_ref::<BoundedWindowAggExec>() {
-            (window.window_expr().len(), false)
+            (window.window_expr().len(), Some(WindowStrings::of(window)))
         } else {
             return Ok(Transformed::no(node));
         };
         let input = Arc::clone(node.children()[0]);
         let partitions = input.output_partitioning().partition_count();
         let accounts = (0..partitions).map(|_| Mutex::new(Accounts::default())).collect();
-        let shared = Arc::new(Shared { results, keeps_all, accounts });
+        let keeps_all = strings.is_none();
+        let strings = strings.unwrap_or_default();
+        let shared = Arc::new(Shared { results, keeps_all, strings, accounts });
         let below = Arc::new(Counting { input, shared: Arc::clone(&shared), side: Side::Below });
         let input = node.replace_children(vec![below], RECOMPUTE)?;
         Ok(Transformed::yes(Arc::new(Counting { input, shared, side: Side::Above }) as _))
@@ -65,6 +69,8 @@ struct Shared {
     results: usize,
     /// Whether all rows are held until the last one has been emitted.
     keeps_all: bool,
+    /// The strings of a stream at its start.
+    strings: WindowStrings,
     /// By partition.
     accounts: Vec<Mutex<Accounts>>,
 }
@@ -74,6 +80,7 @@ struct Shared {
 struct Accounts {
     rows: usize,
     bytes: usize,
+    strings: WindowStrings,
     reservation: Option<MemoryReservation>,
 }
 
@@ -82,30 +89,40 @@ impl Shared {
         lock(&self.accounts[partition])
     }
 
-    fn take_in(&self, partition: usize, batch: &RecordBatch) -> Result<()> {
+    fn take_in(&self, partition: usize, batch: RecordBatch) -> Result<RecordBatch> {
         let mut accounts = self.accounts(partition);
+        let is_empty = accounts.rows == 0;
         accounts.rows += batch.num_rows();
         accounts.bytes +=
-            COPIES * row_bytes(batch) + batch.num_rows() * self.results * RESULT_BYTES;
-        match &accounts.reservation {
-            Some(reservation) => reservation.try_resize(accounts.bytes),
-            None => Ok(()),
+            COPIES * row_bytes(&batch) + batch.num_rows() * self.results * RESULT_BYTES;
+        let batch = accounts.strings.enter(batch, is_empty)?;
+        if let Some(reservation) = &accounts.reservation {
+            reservation.try_resize(accounts.held_bytes())?;
         }
+        Ok(batch)
     }
 
-    fn give_out(&self, partition: usize, rows: usize) {
+    fn give_out(&self, partition: usize, batch: RecordBatch) -> Result<RecordBatch> {
         if self.keeps_all {
-            return;
+            return Ok(batch);
         }
         let mut accounts = self.accounts(partition);
-        let left = accounts.rows.saturating_sub(rows);
+        let left = accounts.rows.saturating_sub(batch.num_rows());
         // An estimate that assumes rows of equal size.
         accounts.bytes = (accounts.bytes / accounts.rows.max(1)) * left;
         accounts.rows = left;
         if let Some(reservation) = &accounts.reservation {
             // The reservation only shrinks here.
-            reservation.resize(accounts.bytes);
+            reservation.resize(accounts.held_bytes());
         }
+        accounts.strings.leave(batch)
+    }
+}
+
+impl Accounts {
+    /// Both counts include the strings of the rows that are inside the operator.
+    fn held_bytes(&self) -> usize {
+        self.bytes.max(self.strings.retained_bytes())
     }
 }
 
@@ -178,8 +195,9 @@ impl ExecutionPlan for Counting {
         if self.side == Side::Above {
             let consumer = MemoryConsumer::new(format!("{CONSUMER}[{partition}]"));
             let reservation = consumer.register(context.memory_pool());
+            let strings = self.shared.strings.clone();
             *self.shared.accounts(partition) =
-                Accounts { reservation: Some(reservation), ..Accounts::default() };
+                Accounts { strings, reservation: Some(reservation), ..Accounts::default() };
         }
         let input = self.input.execute(partition, context)?;
         let (shared, side) = (Arc::clone(&self.shared), self.side);
@@ -201,12 +219,9 @@ impl Stream for CountingStream {
         let Some(batch) = ready!(self.input.poll_next_unpin(context)) else {
             return Poll::Ready(None);
         };
-        let counted = batch.and_then(|batch| {
-            match self.side {
-                Side::Below => self.shared.take_in(self.partition, &batch)?,
-                Side::Above => self.shared.give_out(self.partition, batch.num_rows()),
-            }
-            Ok(batch)
+        let counted = batch.and_then(|batch| match self.side {
+            Side::Below => self.shared.take_in(self.partition, batch),
+            Side::Above => self.shared.give_out(self.partition, batch),
         });
         Poll::Ready(Some(counted))
     }
