@@ -90,7 +90,11 @@ fn read(text: &str, type_name: &str) -> Result<Written> {
 
 /// Returns the microseconds since midnight of a time or a timestamp.
 pub(super) fn time_of_day(text: &str) -> Option<i64> {
-    let written = parse(text).or_else(|| parse(&format!("1970-01-01 {text}")));
+    if let Some(micros) = canonical_time(text) {
+        return Some(micros);
+    }
+    // Six digits alone are a time here, and not a date.
+    let written = parse(&format!("1970-01-01 {text}")).or_else(|| parse(text));
     written.map(|written| written.micros).filter(|micros| *micros < DAY)
 }
 
@@ -106,9 +110,15 @@ pub(super) fn split_nanos(text: &str) -> (Cow<'_, str>, i64) {
 }
 
 pub(super) fn parse(text: &str) -> Option<Written> {
+    if let Some(written) = canonical(text) {
+        return Some(written);
+    }
     let text = text.trim();
     if text.eq_ignore_ascii_case("epoch") {
         return Some(Written { days: 0, micros: 0, zone: Some(WrittenZone(Zone::UTC, 0)) });
+    }
+    if let Some(separated) = with_colons(text) {
+        return parse(&separated);
     }
     let Some(colon) = text.find(':') else {
         // JDBC adds an offset to a date.
@@ -142,12 +152,67 @@ pub(super) fn parse(text: &str) -> Option<Written> {
     Some(Written { days: days(&date)?, micros, zone: written_zone })
 }
 
+/// Reads a date or a timestamp as PostgreSQL writes it in UTC. Sources and dumps have these forms.
+fn canonical(text: &str) -> Option<Written> {
+    let Some((date, time)) = text.split_once(' ') else {
+        return Some(Written { days: canonical_days(text)?, micros: 0, zone: None });
+    };
+    let in_utc = time.strip_suffix("+00");
+    let micros = canonical_time(in_utc.unwrap_or(time))?;
+    Some(Written {
+        days: canonical_days(date)?,
+        micros,
+        zone: in_utc.map(|_| WrittenZone(Zone::UTC, 0)),
+    })
+}
+
+fn canonical_days(text: &str) -> Option<i32> {
+    let (year @ [_, _, _, _, ..], [b'-', m0, m1, b'-', d0, d1]) =
+        text.as_bytes().split_last_chunk()?
+    else {
+        return None;
+    };
+    let year = number(year).filter(|year| *year > 0)?.cast_signed();
+    Some(NaiveDate::from_ymd_opt(year, number(&[*m0, *m1])?, number(&[*d0, *d1])?)?.to_epoch_days())
+}
+
+fn canonical_time(text: &str) -> Option<i64> {
+    let ([h0, h1, b':', m0 @ ..b'6', m1, b':', s0 @ ..b'6', s1], fraction) =
+        text.as_bytes().split_first_chunk()?
+    else {
+        return None;
+    };
+    let seconds = (number(&[*h0, *h1])? * 60 + number(&[*m0, *m1])?) * 60 + number(&[*s0, *s1])?;
+    let micros = match fraction {
+        [] => 0,
+        [b'.', digits @ ..] => number(digits)? * 10_u32.pow(6 - digits.len() as u32),
+        _ => return None,
+    };
+    Some(i64::from(seconds) * SECOND + i64::from(micros)).filter(|micros| *micros < DAY)
+}
+
+/// Reads one to six digits.
+fn number(digits: &[u8]) -> Option<u32> {
+    let add =
+        |sum: u32, digit: &u8| digit.is_ascii_digit().then(|| sum * 10 + u32::from(digit - b'0'));
+    (1..=6).contains(&digits.len()).then(|| digits.iter().try_fold(0, add))?
+}
+
+/// Separates the fields of a time that follows its date as `T040506` or ` 0405`.
+fn with_colons(text: &str) -> Option<String> {
+    let (date, rest) = text.split_once(['T', 't', ' '])?;
+    let digits = rest.bytes().take_while(u8::is_ascii_digit).count();
+    let (time, rest) = rest.split_at(digits);
+    if !matches!(digits, 4 | 6) || rest.starts_with(':') || days(date).is_none() {
+        return None;
+    }
+    let seconds = if digits == 6 { &time[4..] } else { "00" };
+    Some(format!("{date} {}:{}:{seconds}{rest}", &time[..2], &time[2..4]))
+}
+
 fn days(text: &str) -> Option<i32> {
-    if let [_, _, _, _, b'-', _, _, b'-', _, _] = text.as_bytes()
-        && let (Ok(year @ 1..), Ok(month), Ok(day)) =
-            (text[..4].parse(), text[5..7].parse(), text[8..].parse())
-    {
-        return Some(NaiveDate::from_ymd_opt(year, month, day)?.to_epoch_days());
+    if let Some(days) = canonical_days(text) {
+        return Some(days);
     }
     let text = text.replace(',', " ").to_ascii_lowercase();
     let is_weekday =
@@ -171,11 +236,19 @@ fn days(text: &str) -> Option<i32> {
     found.map(|date| date.to_epoch_days())
 }
 
-/// Reads an ISO offset, or the name or abbreviation of a zone.
+/// Reads an ISO or POSIX offset, or the name or abbreviation of a zone.
 fn zone(text: &str) -> Option<WrittenZone> {
     let abbreviated = ABBREVIATIONS.iter().find(|(name, _)| name.eq_ignore_ascii_case(text));
     if let Some((_, hours)) = abbreviated {
         return Some(WrittenZone(format!("{hours:+}").parse().ok()?, 0));
+    }
+    if let Some((name, offset)) = text.find(['+', '-']).map(|sign| text.split_at(sign))
+        && name.len() >= 3
+        && name.bytes().all(|byte| byte.is_ascii_alphabetic())
+    {
+        // As in POSIX, `UTC+3` is three hours west of Greenwich.
+        let sign = if offset.starts_with('+') { '-' } else { '+' };
+        return zone(&format!("{sign}{}", &offset[1..]));
     }
     let is_offset = text.starts_with(['+', '-']);
     let (name, seconds) = match text.rsplit_once(':') {
@@ -197,7 +270,8 @@ mod tests {
     fn a_date_has_the_spellings_of_postgresql() {
         let spellings = "1999-01-08|1999-1-8|January 8, 1999|1/8/1999|01/08/99|1999-Jan-08|Jan-08-1999|\
                          08-Jan-1999|08-Jan-99|Jan-08-99|8 january 1999|19990108|990108|1999.008|\
-                         J2451187|Fri, 08 Jan 1999|Fri Jan 8 04:05:06 1999 PST";
+                         J2451187|19990108T040506|19990108 0405|1999-01-08T040506.5Z|\
+                         Fri, 08 Jan 1999|Fri Jan 8 04:05:06 1999 PST";
         for text in spellings.split('|') {
             assert_eq!(parse(text).map(|written| written.days), Some(10_599), "{text}");
         }
@@ -213,5 +287,7 @@ mod tests {
         assert_eq!(seconds("1970-01-01 00:00:00-04:56:02"), Some(17_762));
         assert_eq!(seconds("1970-01-01 00:00:00 EST"), Some(18_000));
         assert_eq!(seconds("1970-01-01 00:00:00+00:19:60"), None);
+        assert_eq!(seconds("1970-01-01 00:00:00 UTC+3"), Some(10_800));
+        assert_eq!(seconds("19700101T000102-01:00"), Some(3662));
     }
 }

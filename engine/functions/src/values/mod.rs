@@ -1,5 +1,5 @@
 //! Operations on the values of a [`SqlType`](rainstorm_core::sql_type::SqlType), in arrays. Queries, INSERT,
-//! COPY and POST all use this library, so a value is stored the same whichever way it comes.
+//! COPY, POST and the PostgreSQL sources all use this library, so a value is stored the same whichever way it comes.
 //!
 //! - `parse`: reads values from their texts; `dates` reads dates and times
 //! - `assign`: applies the length or the precision of a column

@@ -84,13 +84,14 @@ impl TextColumn {
 
     /// Adds a value or NULL. Returns `None`, and adds nothing, if the text is invalid.
     pub fn push(&mut self, text: Option<&str>) -> Option<()> {
-        let parsed = match (text, &self.data_type) {
-            (None, _) => Parsed::Null,
-            (Some(text), DataType::List(item)) => self.list(&array::parse(text)?, item)?,
-            (Some(text), scalar) => self.scalar(text, scalar)?,
-        };
+        let parsed = text.map_or(Some(Parsed::Null), |text| self.value(text))?;
         self.builder.append(parsed);
         Some(())
+    }
+
+    /// Returns whether [`push`](Self::push) takes a text.
+    pub fn takes(&self, text: &str) -> bool {
+        self.value(text).is_some()
     }
 
     /// Like [`push`](Self::push), for an array whose elements are already apart.
@@ -104,6 +105,13 @@ impl TextColumn {
     /// Takes the values that have been added.
     pub fn finish(&mut self) -> ArrayRef {
         self.builder.finish(&self.data_type)
+    }
+
+    fn value<'a>(&self, text: &'a str) -> Option<Parsed<'a>> {
+        match &self.data_type {
+            DataType::List(item) => self.list(&array::parse(text)?, item),
+            scalar => self.scalar(text, scalar),
+        }
     }
 
     fn list(&self, texts: &[Option<String>], item: &FieldRef) -> Option<Parsed<'static>> {
@@ -177,9 +185,9 @@ impl Parsed<'_> {
 impl Builder {
     fn new(data_type: &DataType) -> Option<Self> {
         Some(match data_type {
-            DataType::Boolean => Self::Booleans(BooleanBuilder::new()),
-            DataType::Utf8View => Self::Strings(StringViewBuilder::new()),
-            DataType::Binary => Self::Bytes(BinaryBuilder::new()),
+            DataType::Boolean => Self::Booleans(BooleanBuilder::with_capacity(0)),
+            DataType::Utf8View => Self::Strings(StringViewBuilder::with_capacity(0)),
+            DataType::Binary => Self::Bytes(BinaryBuilder::with_capacity(0, 0)),
             other => Self::Fixed {
                 values: MutableBuffer::new(0),
                 width: other.primitive_width()?,
@@ -213,7 +221,10 @@ impl Builder {
     fn finish(&mut self, data_type: &DataType) -> ArrayRef {
         match (self, data_type) {
             (Self::Booleans(values), _) => Arc::new(values.finish()),
-            (Self::Strings(values), _) => Arc::new(values.finish()),
+            // A new builder starts with small blocks again.
+            (Self::Strings(values), _) => {
+                Arc::new(std::mem::replace(values, StringViewBuilder::with_capacity(0)).finish())
+            }
             (Self::Bytes(values), _) => Arc::new(values.finish()),
             (Self::Lists { elements, lengths, nulls }, DataType::List(item)) => {
                 let offsets = OffsetBuffer::from_lengths(std::mem::take(lengths));
@@ -293,6 +304,8 @@ mod tests {
             (SqlType::Json, "{", None),
             (SqlType::Int.array(), "{1,NULL}", Some("[1, ]")),
             (SqlType::Int.array(), "{1,x}", None),
+            (SqlType::Text.array(), "{ a\u{a0} ,\u{3000}}", Some("[a\u{a0}, \u{3000}]")),
+            (SqlType::Time(None), "040506", Some("04:05:06")),
             (SqlType::Uuid.array(), "{not one}", None),
         ];
         for (sql_type, text, expected) in cases {

@@ -3,8 +3,8 @@
 use arrow::datatypes::{DataType, TimeUnit};
 use rainstorm_core::connector::upstream::{Misfit, Subscription};
 
+use super::column::has_element;
 use super::decode::SHOWN_BYTES;
-use super::parse;
 
 /// No float has more significant digits than this.
 const PLACES_MAX: usize = 800;
@@ -75,10 +75,7 @@ impl Checked {
         match &self.element {
             _ if self.is_list && text.starts_with(b"[") => true,
             Some(data_type) if self.is_list => {
-                let check = |element: Option<&[u8]>| {
-                    element.is_none_or(|element| !loses_digits(element, data_type)).then_some(())
-                };
-                parse::elements(text, check).is_none()
+                has_element(text, |element| loses_digits(element, data_type))
             }
             Some(data_type) => loses_digits(text, data_type),
             None => false,

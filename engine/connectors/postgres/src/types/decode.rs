@@ -1,138 +1,20 @@
-//! Builds columns from PostgreSQL's text of their values.
+//! Builds the rows of a declared table from PostgreSQL's text of their values.
 
 use std::sync::Arc;
 
-use arrow::array::{
-    ArrayData, ArrayRef, BinaryBuilder, BooleanBuilder, ListArray, NullBufferBuilder,
-    StringViewBuilder, make_array,
-};
-use arrow::buffer::{MutableBuffer, OffsetBuffer};
-use arrow::datatypes::{DataType, FieldRef, SchemaRef};
-use arrow::error::ArrowError;
+use arrow::array::ArrayRef;
+use arrow::datatypes::SchemaRef;
 use rainstorm_core::Result;
 use rainstorm_core::connector::{ErrorPolicy, Origin, RejectedRow};
 use rainstorm_core::memory::buffer_bytes;
 use rainstorm_core::wording::type_sql;
 
-use super::{Form, parse};
+use super::column::Column;
 use crate::copy::{BATCH_BYTES, BATCH_ROWS};
 use crate::error::permanent;
 
 /// How much of a value an error shows.
 pub(super) const SHOWN_BYTES: usize = 80;
-
-pub(super) enum Column {
-    Fixed { data_type: DataType, width: usize, values: MutableBuffer, nulls: NullBufferBuilder },
-    Boolean(BooleanBuilder),
-    Text(StringViewBuilder),
-    Bytes(BinaryBuilder),
-    List { item: FieldRef, items: Box<Self>, lengths: Vec<usize>, nulls: NullBufferBuilder },
-}
-
-impl Column {
-    pub(super) fn new(data_type: &DataType) -> Self {
-        let nulls = NullBufferBuilder::new(0);
-        match data_type {
-            DataType::Boolean => Self::Boolean(BooleanBuilder::with_capacity(0)),
-            DataType::Utf8View => Self::Text(StringViewBuilder::with_capacity(0)),
-            DataType::Binary => Self::Bytes(BinaryBuilder::with_capacity(0, 0)),
-            DataType::List(item) => {
-                let items = Box::new(Self::new(item.data_type()));
-                Self::List { item: Arc::clone(item), items, lengths: Vec::new(), nulls }
-            }
-            _ => {
-                let width = data_type.primitive_width().unwrap_or_default();
-                Self::Fixed {
-                    data_type: data_type.clone(),
-                    width,
-                    values: MutableBuffer::new(0),
-                    nulls,
-                }
-            }
-        }
-    }
-
-    /// Returns whether [`push`](Self::push) takes a value.
-    pub(super) fn fits(&self, text: &[u8]) -> bool {
-        match self {
-            Self::Fixed { data_type, .. } => parse::fixed(text, data_type).is_some(),
-            Self::Boolean(_) | Self::Bytes(_) => true,
-            Self::Text(_) => std::str::from_utf8(text).is_ok(),
-            Self::List { items, .. } => {
-                let fits = |item: Option<&[u8]>| item.is_none_or(|it| items.fits(it)).then_some(());
-                parse::elements(text, fits).is_some()
-            }
-        }
-    }
-
-    /// Appends a value, unless it does not fit.
-    pub(super) fn push(&mut self, text: Option<&[u8]>, form: Option<Form>) -> Option<()> {
-        match self {
-            Self::Fixed { data_type, width, values, nulls } => {
-                let bits = match (text, form) {
-                    (None, _) => 0,
-                    (Some(text), Some(Form::Money)) => parse::money(text)?,
-                    (Some(text), _) => parse::fixed(text, data_type)?,
-                };
-                match *width {
-                    1 => values.push(bits as i8),
-                    2 => values.push(bits as i16),
-                    4 => values.push(bits as i32),
-                    8 => values.push(bits as i64),
-                    _ => values.push(bits),
-                }
-                nulls.append(text.is_some());
-            }
-            Self::Boolean(values) => values.append_option(text.map(|text| text == b"t")),
-            Self::Text(values) => {
-                let text = text.map(std::str::from_utf8).transpose().ok()?;
-                let is_padded = form == Some(Form::Trimmed);
-                values.append_option(
-                    text.map(|text| if is_padded { text.trim_end_matches(' ') } else { text }),
-                );
-            }
-            Self::Bytes(values) => match text {
-                Some(text) => values.append_value(hex::decode(text.strip_prefix(b"\\x")?).ok()?),
-                None => values.append_null(),
-            },
-            Self::List { items, lengths, nulls, .. } => {
-                let mut length = 0;
-                parse::elements(text.unwrap_or(b"{}"), |element| {
-                    length += 1;
-                    items.push(element, form)
-                })?;
-                lengths.push(length);
-                nulls.append(text.is_some());
-            }
-        }
-        Some(())
-    }
-
-    pub(super) fn finish(&mut self) -> Result<ArrayRef, ArrowError> {
-        Ok(match self {
-            Self::Fixed { data_type, values, nulls, .. } => {
-                let values = std::mem::replace(values, MutableBuffer::new(values.len()));
-                let data = ArrayData::builder(data_type.clone()).len(nulls.len());
-                make_array(data.nulls(nulls.finish()).add_buffer(values.into()).build()?)
-            }
-            Self::Boolean(values) => Arc::new(values.finish()),
-            // A new builder starts with small blocks again.
-            Self::Text(values) => {
-                Arc::new(std::mem::replace(values, StringViewBuilder::with_capacity(0)).finish())
-            }
-            Self::Bytes(values) => Arc::new(values.finish()),
-            Self::List { item, items, lengths, nulls } => {
-                let offsets = OffsetBuffer::from_lengths(lengths.drain(..));
-                Arc::new(ListArray::try_new(
-                    Arc::clone(item),
-                    offsets,
-                    items.finish()?,
-                    nulls.finish(),
-                )?)
-            }
-        })
-    }
-}
 
 /// Collects the rows of one table. It is not used after an error.
 pub(crate) struct RowDecoder {
@@ -149,7 +31,8 @@ pub(crate) struct RowDecoder {
 
 impl RowDecoder {
     pub(crate) fn new(schema: &SchemaRef, table: &str) -> Self {
-        let columns = schema.fields().iter().map(|field| Column::new(field.data_type())).collect();
+        let columns =
+            schema.fields().iter().map(|field| Column::new(field.data_type(), None)).collect();
         Self {
             schema: Arc::clone(schema),
             table: table.to_owned(),
@@ -183,7 +66,7 @@ impl RowDecoder {
             let text = value(index).filter(|it| !nulls_misfits || self.columns[index].fits(it));
             self.bytes += text.map_or(0, <[u8]>::len);
             let is_allowed = text.is_some() || !is_whole || self.schema.field(index).is_nullable();
-            if !is_allowed || self.columns[index].push(text, None).is_none() {
+            if !is_allowed || self.columns[index].push(text).is_none() {
                 return Err(permanent(
                     self.misfit(index, text) + ", or set 'on-error' or 'dead-letter.table'",
                 ));
@@ -263,6 +146,6 @@ impl RowDecoder {
     /// Takes the columns.
     pub(crate) fn finish(&mut self) -> Result<Vec<ArrayRef>> {
         (self.rows, self.bytes) = (0, 0);
-        self.columns.iter_mut().map(|column| column.finish().map_err(permanent)).collect()
+        self.columns.iter_mut().map(Column::finish).collect()
     }
 }

@@ -11,8 +11,8 @@ use rainstorm_core::memory::buffer_bytes;
 use rainstorm_core::wording::type_sql;
 use serde::{Deserialize, Serialize};
 
-use super::decode::{Column, SHOWN_BYTES};
-use super::parse;
+use super::column::{Column, is_rounded};
+use super::decode::SHOWN_BYTES;
 use crate::copy::{BATCH_BYTES, BATCH_ROWS};
 use crate::error::permanent;
 
@@ -34,7 +34,7 @@ pub(crate) struct MirrorDecoder {
     key: Vec<usize>,
     /// The table's name on the server.
     table: String,
-    columns: Vec<(Column, Option<Form>)>,
+    columns: Vec<Column>,
     misfits: Vec<Misfit>,
     rows: usize,
     bytes: usize,
@@ -49,7 +49,7 @@ impl MirrorDecoder {
             key: shape.key.clone(),
             table: table.to_owned(),
             columns: fields
-                .map(|field| (Column::new(field.data_type()), forms.get(field.name()).copied()))
+                .map(|field| Column::new(field.data_type(), forms.get(field.name()).copied()))
                 .collect(),
             misfits: Vec::new(),
             rows: 0,
@@ -60,19 +60,17 @@ impl MirrorDecoder {
 
     /// Appends the row with these values. It fails if a value of the key does not fit.
     pub(crate) fn push<'v>(&mut self, value: impl Fn(usize) -> Option<&'v [u8]>) -> Result<()> {
-        for (index, (column, form)) in self.columns.iter_mut().enumerate() {
+        for (index, column) in self.columns.iter_mut().enumerate() {
             let Some(text) = value(index) else {
-                column.push(None, None);
+                column.push(None);
                 continue;
             };
             self.bytes += text.len();
             let field = self.schema.field(index);
             let is_rounded =
-                *form != Some(Form::Money) && parse::is_rounded(text, field.data_type());
-            // A list keeps the elements before one that does not fit.
-            let may_fit = (!is_rounded || *form == Some(Form::Rounded))
-                && (!matches!(column, Column::List { .. }) || column.fits(text));
-            let fits = may_fit && column.push(Some(text), *form).is_some();
+                column.form != Some(Form::Money) && is_rounded(text, field.data_type());
+            let may_fit = !is_rounded || column.form == Some(Form::Rounded);
+            let fits = may_fit && column.push(Some(text)).is_some();
             if fits && !is_rounded {
                 continue;
             }
@@ -87,7 +85,7 @@ impl MirrorDecoder {
                 )));
             }
             if !fits {
-                column.push(None, None);
+                column.push(None);
             }
             self.misfits.push(Misfit { row: self.rows, column: index, value, is_rounded: fits });
         }
@@ -102,7 +100,7 @@ impl MirrorDecoder {
     /// Takes the columns, and the values that are NULL or rounded in them because they do not fit.
     pub(crate) fn finish(&mut self) -> Result<(Vec<ArrayRef>, Vec<Misfit>)> {
         (self.rows, self.bytes) = (0, 0);
-        let columns = self.columns.iter_mut().map(|(column, _)| column.finish().map_err(permanent));
+        let columns = self.columns.iter_mut().map(Column::finish);
         Ok((columns.collect::<Result<_>>()?, std::mem::take(&mut self.misfits)))
     }
 }

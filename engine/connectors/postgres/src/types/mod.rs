@@ -1,11 +1,11 @@
 //! The mapping between PostgreSQL's types and ours.
 
 mod altered;
+mod column;
 mod decode;
 mod encode;
 mod infer;
 mod mirrored;
-mod parse;
 
 use arrow::datatypes::{DataType, Schema};
 use rainstorm_core::connector::TableLayout;
