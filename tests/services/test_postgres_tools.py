@@ -75,6 +75,14 @@ def test_pgx(url):
     check_orders(run(pgx_client(), url, env=os.environ | {"TZ": "UTC"}).stdout)
 
 
+def test_active_record(url):
+    output = run("ruby", HERE / "clients" / "orders.rb", url).stdout
+    check_orders(output)
+    found = json.loads(output)
+    assert found["rows"][0]["lasts"] == 3 * 86_400
+    assert 't.index ["price"], name: "index_orders_on_price"' in found["schema"]
+
+
 def test_a_dump_restores_in_postgresql(url, postgres):
     queries = ['TABLE "Shop".orders', "TABLE plain", "TABLE a_doubled", "TABLE counts"]
     queries += ["TABLE days", "TABLE filled"]
