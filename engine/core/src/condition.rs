@@ -31,10 +31,12 @@ pub enum Condition {
     OutOfMemory,
     /// A scalar subquery has several rows.
     SeveralRows,
+    /// Bytes are not text in their encoding.
+    InvalidEncoding,
 }
 
 /// Each condition with its name and its SQLSTATE.
-const CONDITIONS: [(Condition, &str, &str); 11] = [
+const CONDITIONS: [(Condition, &str, &str); 12] = [
     (Condition::DivisionByZero, "division_by_zero", "22012"),
     (Condition::TooLong, "string_data_right_truncation", "22001"),
     (Condition::OutOfRange, "numeric_value_out_of_range", "22003"),
@@ -46,6 +48,7 @@ const CONDITIONS: [(Condition, &str, &str); 11] = [
     (Condition::UnknownType, "undefined_object", "42704"),
     (Condition::OutOfMemory, "out_of_memory", "53200"),
     (Condition::SeveralRows, "cardinality_violation", "21000"),
+    (Condition::InvalidEncoding, "character_not_in_repertoire", "22021"),
 ];
 
 /// A message with its condition, which passes through DataFusion and Arrow unchanged.

@@ -94,7 +94,9 @@ fn valid_bytes(row: Row<'_>) -> Result<Option<Vec<u8>>> {
     let (bytes, encoding) = (row.bytes(0), row.text(1));
     let is_utf8 = ["utf8", "utf-8"].iter().any(|name| encoding.eq_ignore_ascii_case(name));
     if is_utf8 && let Err(error) = str::from_utf8(bytes) {
-        return Err(invalid_input("UTF8", &format!("{:#04x}", bytes[error.valid_up_to()])));
+        let byte = bytes[error.valid_up_to()];
+        let message = format!("invalid byte sequence for encoding UTF8: {byte:#04x}");
+        return Err(Condition::InvalidEncoding.error(message));
     }
     Ok(Some(bytes.to_vec()))
 }

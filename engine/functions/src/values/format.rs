@@ -5,7 +5,7 @@
 use std::fmt::Write as _;
 use std::sync::Arc;
 
-use arrow::array::{Array, ArrayRef, AsArray, ListArray, StringViewArray};
+use arrow::array::{Array, ArrayRef, AsArray, ListArray, StringViewArray, StructArray};
 use arrow::compute::cast;
 use arrow::datatypes::{
     ArrowPrimitiveType, DataType, Date32Type, Field, Float32Type, Float64Type, Int64Type,
@@ -16,6 +16,7 @@ use datafusion::logical_expr::{ScalarFunctionArgs, ScalarUDF};
 use rainstorm_core::json::string::quote;
 use rainstorm_core::postgres::number::{without_trailing_zeros, write_float};
 use rainstorm_core::postgres::{array, time};
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_core::time::Zone;
 
 use crate::postgres::row::{Row, time_out_of_range};
@@ -42,12 +43,15 @@ pub(super) fn functions() -> Vec<Arc<ScalarUDF>> {
 }
 
 #[derive(Clone, Copy)]
+#[expect(clippy::struct_excessive_bools, reason = "the flags are independent")]
 struct Style {
     zone: Zone,
     trims_zeros: bool,
     /// Whether strings hold JSON already.
     holds_json: bool,
     has_iso_intervals: bool,
+    /// Whether rows are written as `(1,a)` instead of JSON.
+    has_records: bool,
 }
 
 impl Style {
@@ -61,7 +65,13 @@ impl Style {
         };
         let row = Row { columns: &columns, index: 0 };
         let zone = if columns[0].is_empty() { Zone::UTC } else { row.zone(0)? };
-        Ok(Self { zone, trims_zeros: flag(1), holds_json: flag(2), has_iso_intervals: flag(3) })
+        Ok(Self {
+            zone,
+            trims_zeros: flag(1),
+            holds_json: flag(2),
+            has_iso_intervals: flag(3),
+            has_records: flag(4),
+        })
     }
 
     fn texts(self, values: &ArrayRef) -> Result<StringViewArray> {
@@ -106,7 +116,7 @@ impl Style {
                 };
                 write(out, it.months, it.days, it.nanoseconds / 1000)
             })?,
-            DataType::List(element) if !element.data_type().is_nested() => {
+            DataType::List(element) if self.has_records || !element.data_type().is_nested() => {
                 let lists = values.as_list::<i32>();
                 let texts = self.texts(lists.values())?;
                 let quoted = texts.iter().map(|text| {
@@ -114,9 +124,25 @@ impl Style {
                 });
                 joined(lists, &quoted.collect(), ["{", "NULL", "}"])
             }
+            DataType::Struct(_) if self.has_records => self.records(values.as_struct())?,
             nested if nested.is_nested() => self.json(values)?,
             _ => cast(values, &TEXT)?.as_string_view().clone(),
         })
+    }
+
+    fn records(self, rows: &StructArray) -> Result<StringViewArray> {
+        let of_field = |values: &ArrayRef| {
+            let trims_zeros = *SqlType::of_arrow(values.data_type()).leaf() == SqlType::Numeric;
+            Self { trims_zeros, ..self }.texts(values)
+        };
+        let fields = rows.columns().iter().map(of_field).collect::<Result<Vec<_>>>()?;
+        let record = |row: usize| {
+            let text = |field: &StringViewArray| {
+                if field.is_valid(row) { record_field(field.value(row)) } else { String::new() }
+            };
+            format!("({})", fields.iter().map(text).collect::<Vec<_>>().join(","))
+        };
+        Ok((0..rows.len()).map(|row| rows.is_valid(row).then(|| record(row))).collect())
     }
 
     fn json(self, values: &ArrayRef) -> Result<StringViewArray> {
@@ -155,6 +181,15 @@ impl Style {
             _ => change(&json_string),
         }
     }
+}
+
+/// Returns a field of a row, in quotes if it needs them.
+fn record_field(text: &str) -> String {
+    let is_special = |character: char| array::is_space(character) || "(),\"\\".contains(character);
+    if !text.is_empty() && !text.contains(is_special) {
+        return text.to_owned();
+    }
+    format!("\"{}\"", text.replace('\\', "\\\\").replace('"', "\"\""))
 }
 
 pub(crate) fn json_string(text: &str) -> String {

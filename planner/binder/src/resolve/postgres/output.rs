@@ -73,8 +73,16 @@ impl Resolver<'_> {
         let is_iso = *kind.leaf() == SqlType::Interval
             && !self.is_stored
             && self.context.session.settings.has_iso_intervals();
-        let flags = [*kind.leaf() == SqlType::Numeric, kind.leaf().is_json(), is_iso];
-        let count = if is_iso { 3 } else { 1 + usize::from(function == TO_JSON) };
+        let is_record = matches!(kind.leaf(), SqlType::Record(_))
+            && function != TO_JSON
+            && self.has_exact_types();
+        let flags = [*kind.leaf() == SqlType::Numeric, kind.leaf().is_json(), is_iso, is_record];
+        // Operator ids depend on the arguments, so later flags are passed only if they are set.
+        let count = match (is_iso, is_record) {
+            (_, true) => 4,
+            (true, _) => 3,
+            _ => 1 + usize::from(function == TO_JSON),
+        };
         let flags: Vec<_> = flags[..count].iter().map(bool::to_string).collect();
         self.filled(&format!("{function}($0, $zone, {})", flags.join(", ")), &[value])
     }
