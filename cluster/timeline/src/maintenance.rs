@@ -49,6 +49,8 @@ struct Notes {
     changed: (Timestamp, Duration),
     /// Since when it has had changes that its files lack.
     unstored_since: Option<Duration>,
+    /// The timestamp of those files.
+    files_at: Option<Timestamp>,
     /// The number of parts in memory and of spans that the last merge has left.
     unmerged: usize,
     /// Since when it has kept files that later ones have replaced.
@@ -65,6 +67,14 @@ struct Notes {
 }
 
 impl Notes {
+    /// The changes that arrive during a flush are new, although the relation was never without any.
+    fn note_unstored(&mut self, relation: &Relation, has_unstored: bool, now: Duration) {
+        let files_at = relation.files().map(|files| files.at);
+        let has_same_files = std::mem::replace(&mut self.files_at, files_at) == files_at;
+        let since = self.unstored_since.filter(|_| has_same_files);
+        self.unstored_since = has_unstored.then(|| since.unwrap_or(now));
+    }
+
     fn sizes_of(&mut self, relation: &Relation) -> (Sizes, Sizes) {
         let (stored, files) = (&relation.stored, relation.files().map(|files| files.at));
         let now = (stored.changed, stored.changes.len(), files);
@@ -293,7 +303,7 @@ fn plan(
         let positions = cursors.filter_map(|(_, it)| it.range(stored.lost_until..).next());
         notes.running_cursor = positions.min().copied();
         let has_unstored = relation.unstored().next().is_some() && !stored.definition.is_log;
-        notes.unstored_since = has_unstored.then(|| notes.unstored_since.unwrap_or(now));
+        notes.note_unstored(relation, has_unstored, now);
         let has_replaced = relation.bases.len() > 1;
         notes.replaced_since = has_replaced.then(|| notes.replaced_since.unwrap_or(now));
         let work = default_history_work(relation, now)
@@ -507,6 +517,33 @@ mod tests {
         assert!(planned().is_empty());
         drop(running);
         assert!(planned()[0].2 == Work::Lose(until));
+    }
+
+    #[test]
+    fn a_table_that_is_written_during_its_flush_waits_for_the_next() {
+        let table = definition("t");
+        let mut state = State::new(Summary::default());
+        state.register(&table).rebase(Arc::default());
+        let mut notes = BTreeMap::new();
+        let mut flushes = Vec::new();
+        let mut flushed_at = None;
+        for second in 0..70 {
+            let file = ChangeFile { url: String::new(), rows: 1, bytes: 1, has_retractions: false };
+            let parts = Vec::from_iter((second % 10 == 0).then_some(Part::File(file)));
+            apply(
+                &mut state,
+                table.url(),
+                Entry::Write { parts, is_update: false, notes: Vec::new() },
+            );
+            if let Some(at) = flushed_at.take() {
+                state.register(&table).rebase(Arc::new(Files::empty_at(at)));
+            }
+            if work(&mut state, &mut notes, second) == Some(Work::Flush) {
+                flushes.push(second);
+                flushed_at = Some(state.register(&table).stored.changed);
+            }
+        }
+        assert_eq!(flushes, [30, 61]);
     }
 
     #[test]
