@@ -179,6 +179,7 @@ impl Execution {
     }
 
     fn instrumented(&self, plan: Arc<dyn ExecutionPlan>) -> Result<Arc<dyn ExecutionPlan>> {
+        self.pool.prepare(&plan);
         let plan = window_memory::counted(plan)?;
         let plan =
             error_context::instrument(plan, &self.cancelled, &self.memory, self.batch_rows())?;

@@ -1,11 +1,13 @@
 //! A DataFusion memory pool backed by the job's budget.
 
 use std::fmt;
-use std::sync::atomic::{AtomicUsize, Ordering::Relaxed};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering::Relaxed};
 use std::sync::{Arc, Mutex};
 
 use datafusion::error::{DataFusionError, Result};
 use datafusion::execution::memory_pool::{MemoryPool, MemoryReservation};
+use datafusion::physical_plan::ExecutionPlan;
+use datafusion::physical_plan::aggregates::AggregateExec;
 use rainstorm_core::memory::MemoryBudget;
 use rainstorm_core::sync::lock;
 
@@ -15,6 +17,10 @@ use super::{spilling_join, table_scan, window_memory};
 const SPARE_DIVISOR: usize = 3;
 /// An operator with less than this fraction of its partition's memory may use the spare part.
 const SMALL_DIVISOR: usize = 6;
+/// The aggregates whose result has all values of its group.
+const COLLECTING: [&str; 2] = ["array_agg", "string_agg"];
+/// How often their state is copied when it is spilled, beyond what is charged. A few groups form one batch.
+const COLLECTED_COPIES: usize = 2;
 
 /// Charges the memory of DataFusion's operators to a budget.
 #[derive(Debug)]
@@ -22,13 +28,29 @@ pub(super) struct BudgetPool {
     memory: Arc<MemoryBudget>,
     partitions: usize,
     reserved_bytes: AtomicUsize,
+    /// Whether the query has an aggregate that collects its values.
+    collects: AtomicBool,
     /// The error of the last refused allocation.
     refusal: Mutex<Option<rainstorm_core::Error>>,
 }
 
 impl BudgetPool {
     pub(super) fn new(memory: Arc<MemoryBudget>, partitions: usize) -> Self {
-        Self { memory, partitions, reserved_bytes: AtomicUsize::new(0), refusal: Mutex::default() }
+        Self {
+            memory,
+            partitions,
+            reserved_bytes: AtomicUsize::new(0),
+            collects: AtomicBool::new(false),
+            refusal: Mutex::default(),
+        }
+    }
+
+    /// Notes the aggregates of a plan that is about to run.
+    pub(super) fn prepare(&self, plan: &Arc<dyn ExecutionPlan>) {
+        let mut calls =
+            plan.downcast_ref::<AggregateExec>().into_iter().flat_map(AggregateExec::aggr_expr);
+        self.collects.fetch_or(calls.any(|call| COLLECTING.contains(&call.fun().name())), Relaxed);
+        plan.children().into_iter().for_each(|input| self.prepare(input));
     }
 
     /// Replaces the generic error of an operator that tried to spill with the budget's own error.
@@ -97,7 +119,9 @@ impl MemoryPool for BudgetPool {
             let is_large =
                 may_spill && now > self.memory.limit_bytes() / self.partitions / SMALL_DIVISOR;
             let operator = operator_name(reservation.consumer().name());
-            if is_large { self.memory.check_spare(operator, 0, SPARE_DIVISOR) } else { Ok(()) }
+            let is_copied = operator == "Aggregate" && self.collects.load(Relaxed);
+            let copies = if is_copied { COLLECTED_COPIES * now } else { 0 };
+            if is_large { self.memory.check_spare(operator, copies, SPARE_DIVISOR) } else { Ok(()) }
         });
         if let Err(error) = resized {
             // The budget records a change even when it refuses it.
