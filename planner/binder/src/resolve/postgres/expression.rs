@@ -281,8 +281,8 @@ impl Resolver<'_> {
             _ => return SqlType::Other,
         };
         let (sql, enum_type) = (self.spelling(data_type), self.enum_type(data_type));
-        let from = self.typed(&mut value, scope);
         let target = self.cast_target(&sql);
+        let from = self.typed_for_cast(&mut value, &target.sql_type, scope);
         let to = target.sql_type.clone();
         if let Some(SqlType::Enum(of)) = &enum_type {
             self.errors.extend(crate::privileges::check_type(&of.name).err());

@@ -6,15 +6,25 @@ use sqlparser::ast::Expr;
 
 use super::casts::array_of;
 use super::characters::pad;
+use super::rows::fields_of_mut;
 use crate::resolve::Resolver;
 use crate::resolve::expression::plain_arguments;
 
 const TO_JSON: &str = "postgres_to_json";
 
+/// Pads a value, or the fields of a row.
+fn pad_with_fields(value: &mut Expr, kind: &SqlType) {
+    let SqlType::Record(kinds) = kind else { return pad(value, kind) };
+    let fields = fields_of_mut(value);
+    if fields.len() == kinds.len() {
+        fields.into_iter().zip(kinds).for_each(|(field, kind)| pad_with_fields(field, kind));
+    }
+}
+
 impl Resolver<'_> {
     /// Returns a value as the text that a client would see.
     pub(super) fn output(&self, mut value: Expr, kind: &SqlType) -> Expr {
-        pad(&mut value, kind);
+        pad_with_fields(&mut value, kind);
         match self.catalog_output(&value, kind) {
             Some(texts) if matches!(kind, SqlType::Array(_)) => {
                 return self.output(texts, &SqlType::Text.array());

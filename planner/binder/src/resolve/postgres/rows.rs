@@ -18,6 +18,23 @@ use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_core::sql_type::SqlType;
 
 impl Resolver<'_> {
+    /// Translates the operand of a cast. A row that becomes text needs the types of its fields.
+    pub(super) fn typed_for_cast(
+        &mut self,
+        value: &mut Expr,
+        to: &SqlType,
+        scope: &Scope<'_>,
+    ) -> SqlType {
+        let outer = self.takes_rows;
+        if self.has_exact_types() && to.is_text() && is_constructor(value) {
+            tuple_to_call(value);
+            self.takes_rows = true;
+        }
+        let kind = self.typed(value, scope);
+        self.takes_rows = outer;
+        kind
+    }
+
     /// Returns whether a call may return a set of rows.
     pub(in crate::resolve) fn returns_set(call: &Function) -> bool {
         signatures(&call.name.to_string().to_lowercase()).iter().any(|form| form.returns_set)
