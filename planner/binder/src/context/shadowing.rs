@@ -2,7 +2,7 @@
 //! and after `public.`. Flink's dialect lets it hide both.
 
 use rainstorm_catalog::{Namespace, Relation, TableDefinition, ViewDefinition};
-use rainstorm_parser::error::{SqlError, SqlErrors, unsupported};
+use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use rainstorm_parser::parse::names::{Place, Qualified, each_name};
 use rainstorm_parser::syntax::{ParsedStatement, Statement};
 use sqlparser::ast::Ident;
@@ -71,6 +71,29 @@ fn check_stored_view(
         .with_help(format!("write CREATE TEMPORARY VIEW, or public.{name} for the stored one")))
 }
 
+/// Refuses a new temporary relation that would take the place of a stored one in a temporary view.
+fn check_not_captured(session: &Session, parsed: &ParsedStatement) -> Result<(), SqlError> {
+    let mut found = None;
+    each_name(&mut parsed.statement.clone(), &mut |name, place| {
+        let would_hide = place == Place::New { is_temporary: true }
+            && session.temporary.relation(&name.value).is_none()
+            && session.catalog.relation(&name.value).is_some();
+        let mut readers =
+            session.temporary.mentioning(Namespace::Relation, &name.value).into_iter();
+        if would_hide
+            && let Some(view) =
+                readers.find(|reader| session.temporary.exact_table(reader).is_none())
+        {
+            let message =
+                format!("a temporary '{}' would hide the one that view '{view}' reads", name.value);
+            found = Some(SqlError::at(SqlErrorCode::HasDependents, name.span, message));
+        }
+    });
+    found.map_or(Ok(()), |error| {
+        Err(error.with_help("choose another name, or drop that view first"))
+    })
+}
+
 impl SetAside {
     /// Renames the temporary relations whose names a statement writes with `public.`, in the session and
     /// wherever the statement means them. Returns the changed statement, if there are any.
@@ -87,6 +110,7 @@ impl SetAside {
             return Ok(None);
         }
         check_stored_view(session, parsed, qualified)?;
+        check_not_captured(session, parsed)?;
         if !qualified.has_public() {
             return Ok(None);
         }
