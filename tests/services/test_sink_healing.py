@@ -63,3 +63,28 @@ def test_a_table_that_was_created_again_is_refilled(postgres, rainstorm):
             wait_until(name, lambda query=query, text=text: text in str(cluster.sql(query)))
             assert "created again" in str(cluster.sql(query))
             assert postgres.sql(f"SELECT id FROM {name} ORDER BY id") == [(id,) for id in ids]
+
+
+@pytest.mark.parametrize("more", ["", EXACTLY_ONCE])
+def test_a_blocked_sink_shows_its_lag_and_continues_once_its_row_is_corrected(
+    postgres, rainstorm, more
+):
+    postgres.sql("CREATE TABLE t (id int PRIMARY KEY, n int CHECK (n > 0))")
+    with closing(Mirrored(postgres, rainstorm)) as cluster:
+        cluster.sql("CREATE TABLE t (id INT PRIMARY KEY, n INT); INSERT INTO t VALUES (1, 1)")
+        cluster.sql(f"CREATE SINK s FROM t {postgres.jdbc('t', more)}")
+        cluster.sql("UPDATE t SET n = -1")
+
+        def is_behind():
+            cursor = cluster.connection.execute("SHOW SINKS")
+            sink = dict(
+                zip([column.name for column in cursor.description], cursor.fetchone(), strict=True)
+            )
+            return sink["lag_ms"] > 4000 and "t_n_check" in (sink["error"] or "")
+
+        wait_until("the lag shows", is_behind)
+        cluster.sql("UPDATE t SET n = 2")
+        if more:
+            # The refused row is committed already, so the target must take it.
+            postgres.sql("ALTER TABLE t DROP CONSTRAINT t_n_check")
+        wait_until("the row arrives", lambda: postgres.sql("SELECT n FROM t") == [(2,)])

@@ -397,7 +397,13 @@ impl Pipelines {
         if let Some(as_of_ms) = freshness.as_of_ms {
             let Some(timeline) = timeline else { return Some(as_of_ms) };
             let of_inputs = timeline.behind_since(&url).map_or(now, Timestamp::ms);
-            return Some(of_inputs.min(if freshness.is_settled { now } else { as_of_ms }));
+            let own = match timeline.checkpoint(&url) {
+                _ if !freshness.is_settled => as_of_ms,
+                // A sink with an outbox commits its rows before it writes them.
+                Some(unwritten) if unwritten.number > freshness.checkpoint => unwritten.at.ms(),
+                _ => now,
+            };
+            return Some(of_inputs.min(own));
         }
         // Later checkpoints prove nothing while a source cannot be read.
         if let Some(known) = build.as_ref().and_then(|build| lock(&build.notes).stored_ms) {
