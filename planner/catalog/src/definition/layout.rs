@@ -75,6 +75,13 @@ impl MaterializedView {
 }
 
 impl TableDefinition {
+    /// Returns whether it is a view that has yet to serve its newest build or its next layout.
+    pub fn awaits_build(&self) -> bool {
+        self.view().is_some_and(|view| {
+            view.next_layout.is_some() || view.record.served != Some(view.record.build)
+        })
+    }
+
     /// Changes the query of the waiting layout, if there is one.
     pub(crate) fn rewrite_next_layout<E>(
         &mut self,

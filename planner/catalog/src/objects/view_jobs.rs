@@ -144,7 +144,7 @@ impl TableDefinition {
     }
 
     /// Returns whether one of its columns has a wider type in a later definition.
-    fn is_narrower_than(&self, later: &Self) -> bool {
+    pub fn is_narrower_than(&self, later: &Self) -> bool {
         let is_wider = |column: &Column| {
             later
                 .columns

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use arrow::datatypes::FieldRef;
+use arrow::datatypes::{DataType, FieldRef};
 use futures::FutureExt as _;
 use rainstorm_builtin::http::LogEnds;
 use rainstorm_catalog::{Catalog, GenerationId, TableDefinition};
@@ -45,6 +45,15 @@ pub(crate) struct Reader {
     pub(crate) settings: ReadSettings,
     /// Applies to the errors of sources, which may be about any of their tables.
     pub(crate) quoting: Quoting,
+}
+
+/// Returns whether each value of a column is either the same in the planned type, or an error.
+fn can_be_read_as(present: &DataType, planned: &DataType) -> bool {
+    let places = |data_type: &DataType| match data_type {
+        DataType::Decimal128(_, scale) => Some(*scale),
+        other => other.is_integer().then_some(0),
+    };
+    present == planned || places(planned).is_some_and(|own| places(present) == Some(own))
 }
 
 impl Reader {
@@ -181,7 +190,7 @@ impl Relations {
             let is_lost = |field: &&FieldRef| {
                 let own = now.schema.field_with_name(field.name());
                 field.name() != "_row_id"
-                    && !own.is_ok_and(|it| it.data_type() == field.data_type())
+                    && !own.is_ok_and(|own| can_be_read_as(own.data_type(), field.data_type()))
             };
             if let Some(lost) = planned.schema.fields().iter().filter(|_| is_moved).find(is_lost) {
                 let (name, column) = (&table.name, lost.name());

@@ -19,6 +19,7 @@ use rainstorm_timeline::{
 use super::definitions::{altered_tables, conflict_error};
 use super::state::{Changes, TableChanges, Transaction};
 use crate::events::{Events, Stop, with_state};
+use crate::script::views::widened::rebuilt_views;
 use crate::script::write::{commit_failed, flush_versions, offload};
 use crate::script::{ScriptRun, Scripts};
 use crate::session::uncommitted::{Deferred, Uncommitted};
@@ -73,6 +74,8 @@ pub(super) async fn commit(
         has_changes: !changes.is_empty() || definitions.is_some(),
         deferred: Vec::new(),
     };
+    let rebuilt =
+        definitions.as_ref().map(|own| rebuilt_views(&own.base.catalog, &own.own.catalog));
     let committed = if let Some(definitions) = definitions {
         let others = || WithCatalog {
             writes: writes.clone(),
@@ -100,6 +103,9 @@ pub(super) async fn commit(
     drop(guard);
     for (url, _) in altered {
         flush_versions(timeline, url).await;
+    }
+    if let Some(views) = rebuilt.filter(|views| !views.is_empty()) {
+        scripts.pipelines.await_builds_of(&views).boxed().await;
     }
     Ok(outcome)
 }

@@ -41,6 +41,7 @@ mod stored;
 mod unique;
 mod wait;
 pub(super) mod warnings;
+pub(super) mod widened;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
