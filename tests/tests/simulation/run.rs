@@ -201,6 +201,7 @@ impl Run {
         let read = async move {
             reader::read_everything(&mut client).await;
             windows::check(&mut client).await;
+            schema::check_migrations(&mut client).await;
         };
         self.cluster.finish("all relations can be read", read);
         let database = self.database;

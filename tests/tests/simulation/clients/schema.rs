@@ -1,6 +1,6 @@
 //! Creates, replaces and drops views, sinks and jobs, and alters tables.
 
-use super::{Client, SessionSettings, jobs, reader};
+use super::{Client, SessionSettings, jobs, migrations, reader};
 use crate::connector::NAME;
 use crate::model::{ACCOUNTS, COUNTER, EVENTS, NOTES, ORDERS, Query, SCHEMA, Shape, TABLES};
 
@@ -23,12 +23,13 @@ enum Action {
     StartJob,
     DropSink,
     AddColumn,
+    Migrate,
     Index,
     Compact,
     CopySourceAgain,
 }
 
-const ACTIONS: [(Action, usize); 13] = [
+const ACTIONS: [(Action, usize); 14] = [
     (Action::CreateView, 4),
     (Action::DropView, 1),
     (Action::ReplaceView, 4),
@@ -39,6 +40,7 @@ const ACTIONS: [(Action, usize); 13] = [
     (Action::StartJob, 2),
     (Action::DropSink, 2),
     (Action::AddColumn, 1),
+    (Action::Migrate, 6),
     (Action::Index, 1),
     (Action::Compact, 1),
     (Action::CopySourceAgain, 1),
@@ -53,6 +55,9 @@ pub(crate) async fn set_up(client: &mut Client) {
     }
     client.insist("CREATE TABLE barrier (v BIGINT)").await;
     super::windows::set_up(client).await;
+    if client.world.settings.includes(Action::Migrate) {
+        migrations::set_up(client).await;
+    }
     client.insist(&format!("INSERT INTO {COUNTER} VALUES (0, 0, 0)")).await;
     client
         .insist(&format!("CREATE SOURCE shop WITH ('connector' = '{NAME}') FOR ALL TABLES"))
@@ -103,6 +108,7 @@ pub(crate) async fn change_at_random(client: &mut Client) {
             let sql = format!("ALTER TABLE {table} ADD COLUMN {} BIGINT", new_name(client, "c"));
             attempt(client, &sql).await;
         }
+        (Some(Action::Migrate), _) => migrations::migrate_at_random(client).await,
         (Some(Action::Index), _) if world.chance(0.7) => {
             attempt(client, &format!("CREATE INDEX IF NOT EXISTS {table}_k ON {table} (k)")).await;
         }
@@ -118,6 +124,13 @@ pub(crate) async fn change_at_random(client: &mut Client) {
         _ => {}
     }
     world.model().is_changing_schema = false;
+}
+
+/// Checks the table that is migrated, if this run has one.
+pub(crate) async fn check_migrations(client: &mut Client) {
+    if client.world.settings.includes(Action::Migrate) {
+        migrations::check(client).await;
+    }
 }
 
 /// Drops all sinks and jobs, whose targets are ahead of a restored cluster.
