@@ -8,14 +8,16 @@ use std::sync::Arc;
 
 use rainstorm_binder::context::Session;
 use rainstorm_binder::privileges;
+use rainstorm_binder::resolve::NewName;
 use rainstorm_catalog::{
-    Catalog, Column, GenerationId, Index, Materialization, MaterializedView, Namespace, Obstacles,
-    Relation, TableDefinition,
+    Catalog, Column, GenerationId, Index, Materialization, MaterializedView, Namespace, NewNames,
+    Obstacles, Relation, TableDefinition,
 };
 use rainstorm_core::connector::upstream::MirroredEnum;
 use rainstorm_parser::error::SqlError;
 use rainstorm_parser::error::SqlErrors;
 use rainstorm_parser::syntax::Statement;
+use sqlparser::tokenizer::Span;
 
 use super::inputs::{Problem, refusal, session_of};
 use super::sources::table_of_generation;
@@ -99,7 +101,11 @@ fn inherit(mut new: TableDefinition, old: &TableDefinition) -> TableDefinition {
 impl ScriptPlanner<'_> {
     fn follow(&self, catalog: &Catalog, old: &TableDefinition, new: TableDefinition) -> Followed {
         let _others = privileges::unrestricted();
-        let (name, before) = (&old.name, session_of(catalog));
+        let name = &old.name;
+        // A view that cannot follow a name is broken by the new definition.
+        let before = self.with_names_of(&new, catalog, old).unwrap_or_else(|_| session_of(catalog));
+        let catalog = &before.catalog;
+        let old = catalog.exact_table(name).map_or(old, |table| table);
         let (mut served, mut problems) = self.problems_with(catalog, inherit(new, old));
         self.pass_labels_on(&mut served, name, &mut problems);
         let plain = self.keep_plain_views(&before, &mut served, name).into_iter();
@@ -142,6 +148,51 @@ impl ScriptPlanner<'_> {
             stored.put_relation(Relation::Table(table));
         }
         Followed { catalog: stored, builds, broken }
+    }
+
+    /// Renames the columns of a mirrored table as in its `new` definition, also in its views. Those keep their
+    /// meaning when the table gains the other columns.
+    fn with_names_of(
+        &self,
+        new: &TableDefinition,
+        catalog: &Catalog,
+        old: &TableDefinition,
+    ) -> Result<Session, SqlError> {
+        let mut session = session_of(catalog);
+        let mut table = old.clone();
+        let mut give_name = |table: &mut TableDefinition, from: Option<String>, to: &str| {
+            let name = NewName { table: table.name.clone(), from, to: to.to_owned() };
+            self.definer(true).follow_name(&mut session, &name, Span::empty())?;
+            if let Some((from, mut mirror)) = name.from.zip(table.mirror()) {
+                mirror.selection.rename_column(&from, to);
+                table.set_mirror(&mirror);
+                table.rename_columns(&NewNames::from([(from, name.to)]));
+                session.catalog.put_relation(Relation::Table(Arc::new(table.clone())));
+            }
+            Ok::<_, SqlError>(())
+        };
+        for Column { name, .. } in &new.columns {
+            let from = table.column_with_id(new.id_of(name)).map(|column| column.name.clone());
+            let holder = table
+                .columns
+                .iter()
+                .map(|column| &column.name)
+                .find(|own| own.eq_ignore_ascii_case(name));
+            match holder.cloned() {
+                Some(holder)
+                    if from.as_ref().is_none_or(|from| *from == holder && from == name) =>
+                {
+                    continue;
+                }
+                Some(holder) if from.as_ref() != Some(&holder) => {
+                    let aside = format!("{holder} (former)");
+                    give_name(&mut table, Some(holder), &aside)?;
+                }
+                _ => {}
+            }
+            give_name(&mut table, from, name)?;
+        }
+        Ok(session)
     }
 
     /// Returns the catalog with another definition of a table. A view that reads a widened column is rebuilt

@@ -71,6 +71,11 @@ pub fn fill_text(value: &ScalarValue) -> Option<String> {
     (parsed(text, &value.data_type()).ok()? == *value).then(|| text.to_owned())
 }
 
+/// Returns the [text](fill_text) of an array's first value.
+pub fn first_as_fill(values: &ArrayRef) -> Option<String> {
+    fill_text(&ScalarValue::try_from_array(values, 0).ok()?)
+}
+
 /// Returns the value of a column in the rows that lack it.
 ///
 /// # Errors

@@ -6,7 +6,7 @@
 
 use std::collections::BTreeMap;
 
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, Field};
 use rainstorm_core::connector::files::{ALLOW_EMPTY, DEFAULT_CONNECTOR};
 use rainstorm_core::connector::timeline::DIRECTORY;
 use rainstorm_core::connector::upstream::{ColumnDetails, RemoteName, Selection, Shape};
@@ -195,27 +195,7 @@ impl TableDefinition {
         let mut table = Self::in_directory(name.to_owned(), id);
         table.columns.clear();
         for (index, field) in shape.columns.fields().iter().enumerate() {
-            let name = field.name().clone();
-            let details = shape.details.get(&name).cloned().unwrap_or_default();
-            let declared = details.declared.unwrap_or_else(|| type_sql(field.data_type()));
-            let for_queries = ColumnDetails { declared: None, is_virtual: false, ..details };
-            if !is_default(&for_queries) {
-                table.attributes.details.insert(name.clone(), for_queries);
-            }
-            let others = table.columns.iter().map(|column| column.name.as_str());
-            if name.contains(';') || others.chain(RESERVED).any(|it| it.eq_ignore_ascii_case(&name))
-            {
-                return Err(format!(
-                    "the name of its column '{name}' cannot be used here; rename it"
-                ));
-            }
-            let data_type = parse_type(&declared).ok_or_else(|| {
-                format!("its column '{name}' has type {declared}, which cannot be stored")
-            })?;
-            let nullable = !shape.key.contains(&index);
-            table
-                .columns
-                .push(Column { nullable, ..Column::declared_as(&name, &declared, data_type) });
+            table.push_mirrored(field, shape, !shape.key.contains(&index), &parse_type)?;
         }
         if table.columns.is_empty() {
             return Err("it has no columns".to_owned());
@@ -229,18 +209,60 @@ impl TableDefinition {
             table.options.insert(CHANGELOG_MODE.to_owned(), "upsert".to_owned());
         }
         // A referenced key changes so rarely that a scan finds its rows.
-        let indexed =
-            shape.foreign_keys.iter().filter(|key| key.is_exact && key.on_delete.is_some());
+        let indexed = shape
+            .foreign_keys
+            .iter()
+            .filter(|key| shape.can_look_up(key) && key.on_delete.is_some());
         let indexed =
             indexed.map(|key| key.columns.clone()).filter(|columns| *columns != table.primary_key);
         table.attributes.foreign_keys = indexed.collect();
+        table.attributes.dropped_columns.clone_from(&shape.dropped_ids);
         // Any of these may have been added after a file was written.
-        let added: Vec<_> =
-            table.columns.iter().filter(|it| it.nullable).map(|it| &*it.name).collect();
+        let added: Vec<_> = table
+            .columns
+            .iter()
+            .filter(|column| column.nullable)
+            .map(|column| shape.id_of(&column.name))
+            .collect();
         let option = table.implementation().and_then(Connector::added_columns_option);
         if let Some(option) = option.filter(|_| !added.is_empty()) {
             table.options.insert(option.to_owned(), added.join(";"));
         }
         Ok(table)
+    }
+
+    /// Adds a column of a shape.
+    fn push_mirrored(
+        &mut self,
+        field: &Field,
+        shape: &Shape,
+        nullable: bool,
+        parse_type: impl Fn(&str) -> Option<DataType>,
+    ) -> Result<(), String> {
+        let name = field.name().clone();
+        let details = shape.details.get(&name).cloned().unwrap_or_default();
+        let declared = details.declared.unwrap_or_else(|| type_sql(field.data_type()));
+        let for_queries = ColumnDetails {
+            id: None,
+            fill: None,
+            collation: None,
+            declared: None,
+            is_virtual: false,
+            ..details
+        };
+        if !is_default(&for_queries) {
+            self.attributes.details.insert(name.clone(), for_queries);
+        }
+        self.set_id(&name, shape.id_of(&name));
+        self.set_fill(&name, shape.details.get(&name).and_then(|details| details.fill.clone()));
+        let others = self.columns.iter().map(|column| column.name.as_str());
+        if name.contains(';') || others.chain(RESERVED).any(|it| it.eq_ignore_ascii_case(&name)) {
+            return Err(format!("the name of its column '{name}' cannot be used here; rename it"));
+        }
+        let data_type = parse_type(&declared).ok_or_else(|| {
+            format!("its column '{name}' has type {declared}, which cannot be stored")
+        })?;
+        self.columns.push(Column { nullable, ..Column::declared_as(&name, &declared, data_type) });
+        Ok(())
     }
 }

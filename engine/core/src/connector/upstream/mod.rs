@@ -7,8 +7,11 @@
 //! A transient error is repeated without limit. Any other error of a call about one table stops that
 //! table, and any other error of the log stops all. Every call may be cancelled and repeated.
 
+mod collation;
+mod columns;
 mod shape;
 
+use std::collections::BTreeMap;
 use std::fmt::{self, Debug};
 use std::sync::Arc;
 
@@ -18,6 +21,7 @@ use async_trait::async_trait;
 use futures::stream::BoxStream;
 use serde::{Deserialize, Serialize};
 
+pub use self::collation::{Characters, Collation};
 pub use self::shape::{
     Action, ColumnDetails, ColumnTypes, Comparison, ForeignKey, MirroredEnum, Mismatch, RemoteName,
     Selection, Shape, TYPES,
@@ -141,7 +145,8 @@ pub struct RowChanges {
 pub struct ParentChanges {
     /// The index of the foreign key in the shape of the referencing table.
     pub foreign_key: usize,
-    /// The referenced values before each change, in the types of the referencing columns.
+    /// The referenced values before each change, in the types of the referencing columns. It has no columns
+    /// if one of those is left out.
     pub old: RecordBatch,
     /// The values after each change. They mean nothing for a deletion.
     pub new: RecordBatch,
@@ -166,10 +171,11 @@ pub struct Incomplete {
 /// What a change of a table's definition means for its subscription.
 #[derive(Debug, Clone)]
 pub enum Revision {
-    /// Columns were added, and their values in the earlier rows are known. Or an enum has new labels.
+    /// The table has changed in a way that keeps its values. Columns were renamed, dropped or widened, or were
+    /// added with known values in the earlier rows. Or an enum has new labels.
     Extended {
-        /// The subscription with these columns at the end. From the log it also gives these values to
-        /// the rows from before the change.
+        /// The subscription with the present columns, of which the new ones come last. It also reads the rows
+        /// that the log has from before the change.
         subscription: Box<Subscription>,
         /// One row, with a value for each new column.
         values: RecordBatch,
@@ -267,6 +273,16 @@ pub trait Upstream: Debug + Send + Sync {
         selection: &Selection,
         kept: &SchemaRef,
     ) -> Result<Subscription>;
+
+    /// Returns the names that the columns of a subscription had in an earlier one, by their present names, as far
+    /// as the two show that.
+    fn former_names(
+        &self,
+        _earlier: &Subscription,
+        _later: &Subscription,
+    ) -> BTreeMap<String, String> {
+        BTreeMap::new()
+    }
 
     /// Undoes [`subscribe`](Self::subscribe), once a table has no subscription left.
     async fn unsubscribe(&self, name: &RemoteName) -> Result<()>;

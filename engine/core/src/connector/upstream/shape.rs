@@ -7,6 +7,7 @@ use std::sync::Arc;
 use arrow::datatypes::{DataType, Schema, SchemaRef};
 use serde::{Deserialize, Serialize};
 
+use super::Collation;
 use crate::connector::timeline::schema_text;
 use crate::option::{OptionSpec, OptionType};
 
@@ -88,6 +89,9 @@ pub struct Shape {
     /// The foreign keys that change its rows without a trace in the log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub foreign_keys: Vec<ForeignKey>,
+    /// The ids of the columns that were dropped since the table was copied.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub dropped_ids: Vec<String>,
 }
 
 impl Shape {
@@ -100,6 +104,7 @@ impl Shape {
             details: BTreeMap::new(),
             left_out: BTreeMap::new(),
             foreign_keys: Vec::new(),
+            dropped_ids: Vec::new(),
         }
     }
 
@@ -116,6 +121,15 @@ impl Shape {
 #[serde(default, deny_unknown_fields)]
 #[expect(clippy::struct_excessive_bools, reason = "the facts are independent")]
 pub struct ColumnDetails {
+    /// The id of the column, unless that is its name.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub id: Option<String>,
+    /// The text of its value in the rows that were stored before it was added, unless that is NULL.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub fill: Option<String>,
+    /// Present if it belongs to a foreign key, and has a known collation.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub collation: Option<Collation>,
     /// The exact SQL of its type, if its Arrow type does not tell that.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub declared: Option<String>,
@@ -203,8 +217,7 @@ pub struct ForeignKey {
     pub on_delete: Option<Action>,
     /// What becomes of a row whose parent gets another key.
     pub on_update: Option<Action>,
-    /// Whether Rainstorm can find the referencing rows as the database does. Otherwise each action
-    /// needs a new copy.
+    /// Whether the database compares the referencing columns by their bytes. See [`Shape::can_look_up`].
     pub is_exact: bool,
     /// Whether a foreign key of the parent can set this one off.
     pub is_chained: bool,

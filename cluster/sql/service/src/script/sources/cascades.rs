@@ -1,26 +1,30 @@
 //! Applies the foreign keys whose actions the log omits, within the open transaction.
 //!
 //! The affected rows are looked up in the mirror, and become ordinary changes. Those may set off the keys
-//! of further tables. A generation whose changes cannot be known in this way stops, and is copied again.
+//! of further tables. A generation whose changes cannot be known in this way stops, and is copied again. If its
+//! own copy is under way, that is finished and served first, or frequent actions would never let one finish.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use arrow::compute::concat_batches;
 use rainstorm_core::Result;
 use rainstorm_core::connector::ConnectorContext;
-use rainstorm_core::connector::upstream::{ForeignKey, ParentChanges, RemoteName};
+use rainstorm_core::connector::upstream::{ForeignKey, ParentChanges, RemoteName, Subscription};
 use rainstorm_relation::conform;
 use rainstorm_timeline::Timeline;
 
-use super::changes::{TableEvent, failed, nullable};
-use super::foreign_keys::Effects;
+use super::changes::{TableEvent, failed, named, nullable};
+use super::foreign_keys::{Effects, omission};
 use super::generation::Generation;
 use super::open::OpenTransaction;
+use super::spellings::UNKNOWN_CHARACTERS;
 use super::status::Key;
 
 /// How often one transaction may look up rows. Each lookup costs more than the last.
 const LOOKUPS_MAX: usize = 2000;
+const PARENT_IS_COPIED: &str = "its parent is being copied";
+const NOT_COMPARABLE: &str = "its columns have a collation or are left out";
 
 type Generations = BTreeMap<Key, Generation>;
 
@@ -35,10 +39,28 @@ fn chained_to(generations: &Generations, parent: &RemoteName) -> Vec<(Key, usize
     keys.collect()
 }
 
-fn stop(generations: &mut Generations, child: Key, key: &ForeignKey, circumstance: &str) {
-    let cause =
-        format!("the log omits what its foreign key '{}' does, and {circumstance}", key.name);
-    generations.entry(child).and_modify(|generation| generation.stop(cause));
+/// Returns the generation that has all rows of a table and follows the log, if there is one.
+fn complete_generation(generations: &Generations, table: u64) -> Option<Key> {
+    let mut own = generations.iter().filter(|(key, _)| key.0 == table);
+    own.find(|(_, generation)| generation.is_complete()).map(|(key, _)| *key)
+}
+
+/// Handles an action of a foreign key that a generation cannot apply.
+fn omit(generations: &mut Generations, first: Key, key: &ForeignKey, circumstance: &str) {
+    let mut open = vec![(first, key.clone(), circumstance)];
+    let mut seen = BTreeSet::new();
+    while let Some((own, key, circumstance)) = open.pop() {
+        let has_complete = complete_generation(generations, own.0).is_some();
+        let Some(generation) = generations.get_mut(&own) else { continue };
+        let cause = omission(&key, circumstance);
+        if has_complete || !generation.omit_cascade(&key, &cause) {
+            generation.stop(cause);
+        } else if seen.insert(own) {
+            let name = generation.subscription().name.clone();
+            let children = chained_to(generations, &name).into_iter();
+            open.extend(children.map(|(child, _, key)| (child, key, PARENT_IS_COPIED)));
+        }
+    }
 }
 
 /// Stops the generations that would miss actions, because the log is not read for one of their parents.
@@ -56,16 +78,46 @@ pub(super) fn stop_orphans(generations: &mut Generations) {
     );
     let orphans: Vec<_> = orphans.collect();
     for (child, key) in &orphans {
-        stop(
-            generations,
-            *child,
-            key,
-            &format!("the source does not follow its parent {}", key.parent),
-        );
+        let cause = omission(key, &format!("the source does not follow its parent {}", key.parent));
+        generations.entry(*child).and_modify(|generation| generation.stop(cause));
     }
     if !orphans.is_empty() {
         stop_orphans(generations);
     }
+}
+
+/// Finds what changed parents do to the rows of a generation, or else says why that is unknown.
+async fn effects_on(
+    (own, table): (Key, &mut Generation),
+    parents: ParentChanges,
+    open: &mut OpenTransaction,
+    (timeline, context): (&Arc<Timeline>, &ConnectorContext),
+) -> Result<Result<Effects, &'static str>> {
+    let shape = table.subscription().shape.clone();
+    let key = &shape.foreign_keys[parents.foreign_key];
+    open.lookups += 1;
+    if !shape.can_look_up(key) {
+        return Ok(Err(NOT_COMPARABLE));
+    } else if open.lookups > LOOKUPS_MAX {
+        return Ok(Err("a transaction has set it off too often"));
+    }
+    let key = shape.by_ids(key);
+    let old = named(&parents.old, &key.columns)?;
+    let parents = ParentChanges { old, new: named(&parents.new, &key.columns)?, ..parents };
+    if !table.note_cascade(&key, &parents) {
+        return Ok(Err("that cannot be applied to a copy which is under way"));
+    }
+    let rows = open.rows_of(own, table, timeline, context).await?;
+    let Some(parents) = table.spellings.in_table(&rows, &parents, &shape, context).await? else {
+        return Ok(Err(UNKNOWN_CHARACTERS));
+    };
+    let index = key.columns.iter().map(|id| table.relation.schema.index_of(id));
+    let index = index.collect::<Result<Vec<_>, _>>().map_err(failed)?;
+    let found =
+        timeline.rows_with_values(&rows, &index, std::slice::from_ref(&parents.old)).await?;
+    let schema = nullable(&table.relation);
+    let found = found.iter().map(|rows| conform(rows, &schema)).collect::<Result<Vec<_>>>()?;
+    Effects::of(&key, &parents, &concat_batches(&schema, &found).map_err(failed)?).map(Ok)
 }
 
 /// Adds the effects of changed parents to the open transaction. All earlier ones must be committed.
@@ -73,60 +125,47 @@ pub(super) async fn apply(
     first: (Key, ParentChanges),
     generations: &mut Generations,
     open: &mut OpenTransaction,
-    (timeline, context): (&Arc<Timeline>, &ConnectorContext),
+    storage: (&Arc<Timeline>, &ConnectorContext),
 ) -> Result<()> {
     let mut queue = VecDeque::from([first]);
     while let Some((own, parents)) = queue.pop_front() {
         let Some(table) = generations.get_mut(&own).filter(|table| !table.is_stopped()) else {
             continue;
         };
-        let (name, key) = (
-            table.subscription().name.clone(),
-            table.subscription().shape.foreign_keys[parents.foreign_key].clone(),
-        );
-        open.lookups += 1;
-        if open.lookups > LOOKUPS_MAX {
-            stop(generations, own, &key, "a transaction has set it off too often");
-            continue;
-        } else if !table.note_cascade(&key, &parents) {
-            stop(generations, own, &key, "that cannot be applied to a copy which is under way");
-            continue;
-        }
-        let (relation, is_copying) = (Arc::clone(&table.relation), table.is_copying());
-        let rows = open.rows_of(own, table, timeline, context).await?;
-        let index = key
-            .columns
-            .iter()
-            .map(|name| relation.schema.index_of(name))
-            .collect::<Result<Vec<_>, _>>();
-        let found = timeline
-            .rows_with_values(&rows, &index.map_err(failed)?, std::slice::from_ref(&parents.old))
-            .await?;
-        let schema = nullable(&relation);
-        let found = found.iter().map(|rows| conform(rows, &schema)).collect::<Result<Vec<_>>>()?;
-        let effects =
-            Effects::of(&key, &parents, &concat_batches(&schema, &found).map_err(failed)?)?;
+        let Subscription { name, shape, .. } = table.subscription();
+        let name = name.clone();
+        let shape = shape.clone();
+        let key = &shape.foreign_keys[parents.foreign_key];
+        let effects = match effects_on((own, &mut *table), parents, open, storage).await? {
+            Ok(effects) => effects,
+            Err(circumstance) => {
+                omit(generations, own, key, circumstance);
+                continue;
+            }
+        };
+        let is_complete = table.is_complete();
         if !effects.is_empty() {
+            let changes = effects.changes()?;
             table.lose_track_of_misfits();
-            open.push(own, TableEvent::Changes(effects.changes()?));
+            table.spellings.note(&changes.rows);
+            open.push(own, TableEvent::Changes(changes));
         }
         // One complete generation speaks for the table.
-        let is_complete = |(known, table): &(&Key, &Generation)| {
-            known.0 == own.0 && !table.is_copying() && !table.is_stopped()
-        };
-        let speaker = generations.iter().find(is_complete).map(|(known, _)| *known);
-        for (child, index, key) in chained_to(generations, &name) {
+        let speaker = complete_generation(generations, own.0);
+        for (child, index, mut key) in chained_to(generations, &name) {
             let is_concerned = if child.0 == own.0 {
                 child == own
             } else {
                 speaker.is_none_or(|known| known == own)
             };
+            key.parent_columns =
+                key.parent_columns.iter().map(|name| shape.id_of(name).to_owned()).collect();
             match effects.for_child((index, &key))? {
                 _ if !is_concerned => {}
-                _ if is_copying => stop(generations, child, &key, "its parent is being copied"),
+                _ if !is_complete => omit(generations, child, &key, PARENT_IS_COPIED),
                 Some(changes) if changes.is_deletion.is_empty() => {}
-                Some(changes) if key.is_exact => queue.push_back((child, changes)),
-                _ => stop(generations, child, &key, "its columns have a collation or are left out"),
+                Some(changes) => queue.push_back((child, changes)),
+                None => omit(generations, child, &key, NOT_COMPARABLE),
             }
         }
     }

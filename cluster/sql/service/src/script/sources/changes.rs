@@ -86,6 +86,24 @@ pub(super) fn nullable(relation: &Definition) -> SchemaRef {
     Arc::new(Schema::new(fields.collect::<Vec<_>>()))
 }
 
+/// Gives the columns of a connector's batch these names, in their order.
+pub(super) fn named<'a>(
+    rows: &RecordBatch,
+    names: impl IntoIterator<Item = &'a String>,
+) -> Result<RecordBatch> {
+    let fields = rows.schema_ref().fields().iter().zip(names);
+    let fields: Vec<_> = fields.map(|(field, name)| Field::clone(field).with_name(name)).collect();
+    record_batch(Arc::new(Schema::new(fields)), rows.columns().to_vec(), rows.num_rows())
+        .map_err(failed)
+}
+
+/// Names the columns of a connector's rows by their ids.
+pub(super) fn by_ids(rows: RecordBatch, relation: &Definition) -> Result<RecordBatch> {
+    let ids = || relation.schema.fields().iter().map(|field| field.name());
+    let has_ids = rows.schema_ref().fields().iter().map(|field| field.name()).eq(ids());
+    if has_ids { Ok(rows) } else { named(&rows, ids()) }
+}
+
 fn weighted(rows: RecordBatch, is_deletion: impl Iterator<Item = bool>) -> Result<Batch> {
     Batch::changes(rows, Int8Array::from_iter_values(is_deletion.map(|it| if it { -1 } else { 1 })))
 }

@@ -40,6 +40,11 @@ fn referencing(key: &ForeignKey, table: &Schema) -> Result<SchemaRef> {
     Ok(Arc::new(Schema::new(key.columns.iter().map(field).collect::<Result<Vec<Field>>>()?)))
 }
 
+/// Says why a table must be copied again after an action of a foreign key.
+pub(super) fn omission(key: &ForeignKey, circumstance: &str) -> String {
+    format!("the log omits what its foreign key '{}' does, and {circumstance}", key.name)
+}
+
 fn action(key: &ForeignKey, is_deletion: bool) -> Option<Action> {
     if is_deletion { key.on_delete } else { key.on_update }
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use arrow::datatypes::Schema;
 use rainstorm_catalog::OnError;
+use rainstorm_core::connector::stored_columns::shown_name;
 use rainstorm_core::connector::upstream::CopiedRows;
 use rainstorm_core::wording::type_sql;
 use serde::{Deserialize, Serialize};
@@ -94,7 +95,7 @@ impl Losses {
             };
             outcome.losses.push(format!(
                 "column '{}': {what}, because {} cannot hold values such as '{example}'",
-                field.name(),
+                shown_name(field),
                 type_sql(field.data_type())
             ));
         }

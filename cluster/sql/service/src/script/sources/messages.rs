@@ -84,7 +84,8 @@ impl Pipelines {
 /// Describes each column of a source that has a rounded value.
 fn rounded_columns<'a>(id: &'a str, catalog: &'a Catalog) -> impl Iterator<Item = String> {
     catalog.tables_of_source(id).flat_map(|table| {
-        table.attributes.obstacles.rounded.iter().map(|(column, value)| {
+        table.attributes.obstacles.rounded.iter().map(|(id, value)| {
+            let column = table.name_of(id);
             format!(
                 "column '{column}' of '{}' has values such as '{value}', which are rounded to 18 places; \
                  to prevent that, set 'column-types' or 'on-error' with ALTER SOURCE … ALTER TABLE … SET",
@@ -111,8 +112,8 @@ pub(super) fn faults_of_tables<'a>(
             _ => None,
         };
         let misfits = table.attributes.obstacles.misfits.iter();
-        let misfits =
-            misfits.map(|(column, text)| format!("column '{column}' of '{}' {text}", table.name));
+        let misfits = misfits
+            .map(|(id, text)| format!("column '{}' of '{}' {text}", table.name_of(id), table.name));
         fault.map(|fault| format!("table '{}' {fault}", table.name)).into_iter().chain(misfits)
     })
 }

@@ -9,6 +9,7 @@ use std::hash::{DefaultHasher, Hash as _, Hasher as _};
 use std::sync::Arc;
 
 use rainstorm_catalog::OnError;
+use rainstorm_core::connector::stored_columns::shown_name;
 use rainstorm_core::connector::upstream::{Misfit, RowChanges};
 use rainstorm_core::wording::type_sql;
 use rainstorm_core::{Error, Result};
@@ -21,7 +22,7 @@ use super::changes::filtered;
 /// How many rows are remembered for one column.
 const ROWS_MAX: usize = 1000;
 
-/// The misfits of a table, by the name of their column.
+/// The misfits of a table, by the id of their column.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Misfits(BTreeMap<String, OfColumn>);
 
@@ -60,7 +61,7 @@ pub(super) fn admit(
     }
     let misfits = std::mem::take(&mut changes.misfits);
     if policy == OnError::Fail {
-        let column = relation.schema.field(misfits[0].column).name();
+        let column = shown_name(relation.schema.field(misfits[0].column));
         return Err(Error::Invalid(format!(
             "column '{column}' {}",
             describe(&misfits[0], relation)
@@ -214,6 +215,11 @@ impl Misfits {
             known.has_others |= column.has_others;
             column.rows.into_iter().for_each(|row| known.add(row));
         }
+    }
+
+    /// Forgets those of the columns that a relation no longer has.
+    pub(super) fn retain(&mut self, relation: &Definition) {
+        self.0.retain(|id, _| relation.schema.fields().find(id).is_some());
     }
 
     /// Notes that rows have changed without showing their misfits.

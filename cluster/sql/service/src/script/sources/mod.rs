@@ -35,6 +35,7 @@ pub(crate) mod ranges;
 pub(crate) mod remote_log;
 mod removal;
 mod serving;
+mod spellings;
 pub(super) mod status;
 mod steps;
 mod tables;

@@ -17,7 +17,7 @@ use rainstorm_relation::{Part, PartWriter, TaskWorkers, WorkerTask, conform};
 use rainstorm_timeline::Definition;
 use serde::{Deserialize, Serialize};
 
-use super::changes::insertions;
+use super::changes::{by_ids, insertions};
 use super::losses::Losses;
 use super::misfits::{Misfits, admit};
 use crate::inference::upstream_of;
@@ -147,7 +147,8 @@ impl RangeRequest {
                 count.store(read_rows as u64, Ordering::Relaxed);
                 losses.note(&batch, on_error);
                 last_key = batch.last_key;
-                let batch = admit(insertions(batch.rows, batch.misfits), on_error, &relation)?;
+                let copied = by_ids(batch.rows, &relation)?;
+                let batch = admit(insertions(copied, batch.misfits), on_error, &relation)?;
                 misfits.note(&batch, &relation, false)?;
                 let batch = conform(&batch.rows, &relation.schema)?;
                 if range == KeyRange::All {

@@ -113,7 +113,20 @@ impl Serving {
         Ok(true)
     }
 
-    /// Serves each newest generation that is consistent, and the columns that a served one has gained.
+    /// Returns whether the served generation of a table would break a view if it got a new definition.
+    pub(super) async fn would_break(&self, key: Key, new: TableDefinition) -> Result<bool> {
+        let planner = &self.pipelines.planner;
+        let catalog = planner.catalog.snapshot().await?.catalog.clone();
+        let is_served = |table: &&Arc<TableDefinition>| {
+            table.generation().is_some_and(|id| (id.table, id.number) == key)
+        };
+        let Some(old) = catalog.tables_of_source(&self.source).find(is_served).cloned() else {
+            return Ok(false);
+        };
+        planner.call(move |planner| !planner.follow(&catalog, &old, new).broken.is_empty()).await
+    }
+
+    /// Serves each newest generation that is consistent, and the new columns of a served one.
     pub(super) async fn serve(&mut self, generations: &BTreeMap<Key, Generation>) -> Result<()> {
         let mut pass = self.pass(generations, false).await?;
         if pass.must_stop_views {
@@ -160,7 +173,7 @@ impl Serving {
     }
 }
 
-/// Returns the newest generation of a table once it is consistent, or the served one if it has gained
+/// Returns the newest generation of a table once it is consistent, or the served one if it has other
 /// columns or labels.
 fn due_generation(
     table: &Arc<TableDefinition>,
@@ -176,9 +189,12 @@ fn due_generation(
     let labels_of = |table: &TableDefinition| -> Vec<_> {
         table.attributes.details.values().filter_map(|details| details.labels.clone()).collect()
     };
-    let has_grown = generation.table.columns.len() != table.columns.len()
+    let columns_of = |table: &TableDefinition| -> Vec<_> {
+        table.columns.iter().map(|column| (column.name.clone(), column.data_type.clone())).collect()
+    };
+    let is_altered = columns_of(&generation.table) != columns_of(table)
         || labels_of(&generation.table) != labels_of(table);
-    (key.1 != served.number || has_grown).then(|| Due {
+    (key.1 != served.number || is_altered).then(|| Due {
         key,
         old: Arc::clone(table),
         new: generation.table.clone(),

@@ -57,7 +57,7 @@ impl Pipelines {
         let find = move |planner: &Planner| {
             tables.iter().find_map(|table| {
                 let mut read = planner.columns_read_by(&catalog, &view, table).into_iter();
-                let column = read.find(|column| table.attributes.obstacles.misfits.contains_key(column))?;
+                let column = read.find(|column| table.attributes.obstacles.misfits.contains_key(table.id_of(column)))?;
                 Some(format!(
                     "it reads column '{column}' of '{}', which has a value that does not fit its type; SHOW SOURCES has the remedy",
                     table.name

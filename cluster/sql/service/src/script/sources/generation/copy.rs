@@ -9,22 +9,26 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use arrow::array::RecordBatch;
 use rainstorm_catalog::SharedSource;
 use rainstorm_core::Result;
 use rainstorm_core::batch::Batch;
 use rainstorm_core::connector::ConnectorContext;
-use rainstorm_core::connector::upstream::{ForeignKey, KeyRange, ParentChanges, Upstream};
+use rainstorm_core::connector::upstream::{
+    Action, ForeignKey, KeyRange, ParentChanges, Shape, Upstream,
+};
 use rainstorm_relation::{Part, PartWriter, TaskWorkers};
 use rainstorm_timeline::{Timeline, with_uncommitted};
 use tokio::task::{AbortHandle, Id};
 
 use super::{Copying, Generation, Phase};
 use crate::script::sources::changes::{TableEvent, filtered, insertions, since_truncation};
-use crate::script::sources::foreign_keys::apply_to_copy;
+use crate::script::sources::foreign_keys::{apply_to_copy, omission};
 use crate::script::sources::open::held_bytes_max;
 use crate::script::sources::ranges::{
     Copied, RANGE_ROWS, RangeRequest, Summary, WORKER_TABLE_ROWS,
 };
+use crate::script::sources::spellings::{Spellings, UNKNOWN_CHARACTERS};
 
 /// The task that reads a range. Dropping it ends the task.
 struct Request(AbortHandle);
@@ -54,7 +58,35 @@ pub(super) struct Reading {
     pub(super) rows: Arc<AtomicU64>,
 }
 
+/// Applies the deletions of parents that a snapshot lacks to its rows. Returns why one had to be omitted.
+fn apply_cascades(
+    rows: &mut [RecordBatch],
+    cascades: &[(ForeignKey, ParentChanges)],
+    shape: &Shape,
+    includes: &dyn Fn(&str) -> bool,
+) -> Result<Option<String>> {
+    let mut spellings = Spellings::default();
+    let mut omitted = None;
+    for (key, parents) in cascades {
+        let Some(parents) = spellings.in_batches(rows, parents, shape)? else {
+            omitted = Some(omission(key, UNKNOWN_CHARACTERS));
+            continue;
+        };
+        let cascade = (key.clone(), parents);
+        for rows in &mut *rows {
+            *rows = apply_to_copy(rows, &cascade, includes)?;
+        }
+    }
+    Ok(omitted)
+}
+
 impl Generation {
+    /// Returns whether its copy has yet to begin, so that it will have all changes so far.
+    fn is_untouched(&self) -> bool {
+        let Phase::Copying(copying) = &self.state.phase else { return false };
+        self.reading.is_none() && copying.rows == 0 && !copying.has_changes
+    }
+
     /// Notes the action of a foreign key for the range that is being read. Returns `false` if a copy cannot
     /// be reconciled with it: only a deletion by key may be repeated.
     pub(in crate::script::sources) fn note_cascade(
@@ -62,12 +94,28 @@ impl Generation {
         key: &ForeignKey,
         parents: &ParentChanges,
     ) -> bool {
-        let Phase::Copying(copying) = &self.state.phase else { return true };
-        let is_untouched = self.reading.is_none() && copying.rows == 0 && !copying.has_changes;
-        if let Some(reading) = &mut self.reading {
+        let can_repeat = !self.relation.key.is_empty() && !parents.is_deletion.contains(&false);
+        if let Some(reading) = self.reading.as_mut().filter(|_| can_repeat) {
             reading.cascades.push((key.clone(), parents.clone()));
         }
-        is_untouched || !self.relation.key.is_empty() && !parents.is_deletion.contains(&false)
+        can_repeat || !self.is_copying() || self.is_untouched()
+    }
+
+    /// Lets its copy finish without an action of a foreign key. Returns `false` if it must stop instead.
+    pub(in crate::script::sources) fn omit_cascade(
+        &mut self,
+        key: &ForeignKey,
+        cause: &str,
+    ) -> bool {
+        // Without a key, the log could later retract a row with values that the copy lacks.
+        let only_deletes = key.on_delete == Some(Action::Cascade) && key.on_update.is_none();
+        let can_finish = (self.is_copying() || self.state.omission.is_some())
+            && (only_deletes || !self.relation.key.is_empty());
+        if can_finish && !self.is_untouched() && self.state.omission.is_none() {
+            self.state.omission = Some(cause.to_owned());
+            self.is_changed = true;
+        }
+        can_finish || self.is_untouched()
     }
 
     /// Returns the next request of its copy, if one is due. Its task must be [noted](Self::note_task).
@@ -162,6 +210,8 @@ impl Generation {
                 // Only a range that the log has not touched is committed as a worker has written it.
                 if copying.has_changes || !reading.cascades.is_empty() {
                     copied.load(&self.relation, context).await?;
+                } else {
+                    self.spellings = Spellings::default();
                 }
                 let Copied { summary, mut rows, parts, includes, .. } = copied;
                 let Summary { range, misfits, losses, last_key, end, .. } = summary;
@@ -172,12 +222,12 @@ impl Generation {
                 reading
                     .cascades
                     .retain(|(_, parents)| !parents.transactions.iter().all(|it| includes(it)));
-                for cascade in &reading.cascades {
-                    rows = rows
-                        .iter()
-                        .map(|rows| apply_to_copy(rows, cascade, &includes))
-                        .collect::<Result<_>>()?;
+                for rows in &rows {
+                    self.spellings.note(rows);
                 }
+                let shape = &self.state.subscription.shape;
+                let omitted = apply_cascades(&mut rows, &reading.cascades, shape, &includes)?;
+                self.state.omission = self.state.omission.take().or(omitted);
                 self.state.misfits.extend(misfits);
                 events.extend(
                     rows.into_iter()

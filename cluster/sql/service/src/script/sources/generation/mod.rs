@@ -1,12 +1,12 @@
-//! One copy of a mirrored table, which follows the log. `copy` fills it.
+//! One copy of a mirrored table, which follows the log. `copy` fills it, and `columns` changes its columns.
 
+mod columns;
 mod copy;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 
-use arrow::array::RecordBatch;
 use rainstorm_base::format::Format;
 use rainstorm_catalog::{GenerationId, OnError, TableDefinition};
 use rainstorm_core::connector::ConnectorContext;
@@ -17,9 +17,10 @@ use rainstorm_timeline::{Definition, MirrorWrite, Timeline, with_uncommitted};
 use serde::{Deserialize, Serialize};
 
 use self::copy::Reading;
-use super::changes::{Resolved, TableEvent, resolve, rewritten};
+use super::changes::{Resolved, TableEvent, by_ids, resolve};
 use super::losses::Losses;
 use super::misfits::{Misfits, admit};
+use super::spellings::Spellings;
 use super::status::Progress;
 
 const FORMAT: Format = Format::new("mirrored table", 1);
@@ -35,6 +36,9 @@ struct State {
     on_error: OnError,
     #[serde(default, skip_serializing_if = "Misfits::is_empty")]
     misfits: Misfits,
+    /// Why its copy may lack actions of a foreign key. It stops as soon as it is served.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    omission: Option<String>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
@@ -73,6 +77,7 @@ pub(super) struct Generation {
     parts: Vec<Part>,
     /// The losses of the ranges that this leader has copied, which for a twin are all ranges.
     pub(super) losses: Losses,
+    pub(super) spellings: Spellings,
 }
 
 /// A consistent generation, as a worker gets it.
@@ -118,6 +123,7 @@ impl Generation {
             phase,
             on_error,
             misfits: Misfits::default(),
+            omission: None,
         };
         Ok(Self { is_changed: true, ..Self::of_state(name, id, state)? })
     }
@@ -156,6 +162,7 @@ impl Generation {
             reading: None,
             parts: Vec::new(),
             losses: Losses::default(),
+            spellings: Spellings::default(),
         })
     }
 
@@ -187,12 +194,19 @@ impl Generation {
         matches!(self.state.phase, Phase::Copying(_))
     }
 
+    /// Returns whether it has all rows and follows the log.
+    pub(super) fn is_complete(&self) -> bool {
+        matches!(self.state.phase, Phase::Consistent) && self.state.omission.is_none()
+    }
+
     pub(super) fn misfits(&self) -> &Misfits {
         &self.state.misfits
     }
 
-    /// Applies its policy to the misfits of changes. The error is the reason for which it must stop.
+    /// Takes changes from the connector, and applies its policy to their misfits. The error is the reason for
+    /// which it must stop.
     pub(super) fn admit(&self, mut changes: RowChanges) -> Result<RowChanges> {
+        changes.rows = by_ids(changes.rows, &self.relation)?;
         changes.misfits.retain(|misfit| !self.state.misfits.knows(misfit, &self.relation));
         if changes.misfits.is_empty() {
             Ok(changes)
@@ -230,9 +244,10 @@ impl Generation {
         events: &[TableEvent],
         context: &ConnectorContext,
     ) -> Result<Resolved> {
-        let details = self.state.subscription.shape.details.iter();
+        let shape = &self.state.subscription.shape;
+        let virtual_columns = shape.details.iter().filter(|(_, own)| own.is_virtual);
         let virtual_columns: Vec<_> =
-            details.filter(|(_, own)| own.is_virtual).map(|(name, _)| name.clone()).collect();
+            virtual_columns.map(|(name, _)| shape.id_of(name).to_owned()).collect();
         resolve(timeline, rows, events, &virtual_columns, context).await
     }
 
@@ -269,26 +284,16 @@ impl Generation {
         }
     }
 
+    /// Stops it if it may lack actions of a foreign key, so that its readers are warned and it is copied again.
+    pub(super) fn stop_if_incomplete(&mut self) {
+        if let Some(cause) = self.state.omission.clone() {
+            self.stop(cause);
+        }
+    }
+
     /// Forgets the range that is being read. It is requested again.
     pub(super) fn interrupt(&mut self) {
         self.reading = None;
-    }
-
-    /// Adds columns, with their values in the present rows.
-    pub(super) async fn extend(
-        &mut self,
-        (subscription, values): (Subscription, RecordBatch),
-        timeline: &Arc<Timeline>,
-        context: &ConnectorContext,
-    ) -> Result<()> {
-        let (table, relation) = table_of(&self.table.name, &self.id, &subscription)?;
-        if values.columns().iter().any(|value| value.is_valid(0)) {
-            let rows = Snapshot { relation: Arc::clone(&relation), ..self.rows(timeline).await? };
-            self.parts = rewritten(&rows, Some(&values), context).await?;
-        }
-        (self.table, self.relation, self.state.subscription) = (table, relation, subscription);
-        (self.is_changed, self.reading) = (true, None);
-        Ok(())
     }
 
     pub(super) async fn rows(&self, timeline: &Arc<Timeline>) -> Result<Snapshot> {

@@ -13,6 +13,7 @@ use rainstorm_timeline::MirrorWrite;
 use super::Mirror;
 use crate::script::sources::cascades;
 use crate::script::sources::changes::TableEvent;
+use crate::script::sources::generation::Generation;
 use crate::script::sources::log_worker::Step;
 use crate::script::sources::open::{COMMIT_ROWS, OpenTransaction, TRANSACTION_MIB, held_bytes_max};
 
@@ -111,7 +112,10 @@ impl Mirror {
                     rows += changes.rows.num_rows();
                     self.traffic.add(changes.rows.num_rows(), self.pipelines.node.clock.instant());
                     let key = key(table)?;
-                    match self.tables.generations.get(&key).map(|table| table.admit(changes)) {
+                    let admit = |table: &mut Generation| {
+                        table.admit(changes).inspect(|changes| table.spellings.note(&changes.rows))
+                    };
+                    match self.tables.generations.get_mut(&key).map(admit) {
                         Some(Ok(changes)) => self.open.push(key, TableEvent::Changes(changes)),
                         Some(Err(cause)) => {
                             return Ok(Some(Interruption::Revised(

@@ -183,7 +183,10 @@ impl Mirror {
         self.begin().await?;
         loop {
             self.tables.reconcile().await?;
-            self.commit().await?;
+            // The catalog must have the new columns of a table before the table gets rows with them.
+            if self.commit().await? {
+                continue;
+            }
             let (keys, subscriptions) = self.tables.followed();
             let log = self
                 .upstream

@@ -2,6 +2,8 @@
 //!
 //! The machine [`source::Tables`] decides. This driver gathers the facts, and performs the effects.
 
+mod revisions;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::{pending, ready};
 use std::sync::Arc;
@@ -10,7 +12,7 @@ use std::time::Duration;
 use arrow::datatypes::{Schema, SchemaRef};
 use rainstorm_base::sync::lock;
 use rainstorm_catalog::{Catalog, GenerationId, Mirror, Relation, SharedSource, TableDefinition};
-use rainstorm_core::connector::upstream::{RemoteName, Revision, Subscription, Upstream};
+use rainstorm_core::connector::upstream::{RemoteName, Subscription, Upstream};
 use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_pipelines::source::{self, Answer, Effect, Facts, Key, Progress, StoredGeneration};
 use rainstorm_planner::Planner;
@@ -223,36 +225,6 @@ impl Tables {
         self.machine.answered(key, answer, self.pipelines.node.clock.instant());
     }
 
-    /// Acts on a change of a table's definition in the database.
-    pub(super) async fn revise(&mut self, key: Key, revision: Revision) -> Result<()> {
-        let Some(generation) = self.generations.get_mut(&key) else { return Ok(()) };
-        match revision {
-            Revision::Incompatible(cause) => generation.stop(cause),
-            Revision::Extended { subscription, values } => {
-                match generation
-                    .extend(
-                        (*subscription, values),
-                        &self.timeline,
-                        &self.pipelines.node.connectors,
-                    )
-                    .await
-                {
-                    Err(Error::Invalid(cause)) => generation.stop(cause),
-                    extended => extended?,
-                }
-            }
-            Revision::NeedsCopy
-                if lock(&self.source.checks)
-                    .get(&key.0)
-                    .is_some_and(|check| check.twin == key.1) =>
-            {
-                generation.stop("it has changed".to_owned());
-            }
-            Revision::NeedsCopy => self.copy_again(key).await?,
-        }
-        Ok(())
-    }
-
     /// Asks the catalog for the generation after this one, unless it has a later one.
     async fn copy_again(&self, key: Key) -> Result<()> {
         let ask = |mut catalog: Catalog| {
@@ -280,14 +252,19 @@ impl Tables {
         self.generations.retain(|(table, number), _| {
             wanted.get(table).is_some_and(|table| table.described().needs(*number))
         });
+        for Wanted { table, .. } in wanted.values() {
+            hand_over(&self.timeline, table).await?;
+        }
+        for ((table, number), generation) in &mut self.generations {
+            if [Some(wanted[table].served), wanted[table].checked].contains(&Some(*number)) {
+                generation.stop_if_incomplete();
+            }
+        }
         stop_orphans(&mut self.generations);
         self.answer_checks(&wanted).await?;
         let mut has_changed = false;
         for (key, generation) in &mut self.generations {
             has_changed |= generation.set_superseded(key.1 < wanted[&key.0].mirror.newest);
-        }
-        for Wanted { table, .. } in wanted.values() {
-            hand_over(&self.timeline, table).await?;
         }
         let facts = self.facts(&wanted);
         for effect in self.machine.reconcile(&facts, self.pipelines.node.clock.instant()) {
@@ -354,9 +331,20 @@ impl Tables {
     /// Makes a generation of each subscription that the database has granted.
     fn take_subscriptions(&mut self, wanted: &BTreeMap<u64, Wanted>) {
         for (key, subscription) in std::mem::take(&mut self.subscribed) {
-            let Some(Wanted { table, mirror, .. }) = wanted.get(&key.0) else { continue };
-            let create = |subscription| {
-                Generation::new(&table.name, self.id(key), subscription, mirror.on_error)
+            let Some(Wanted { table, mirror, served, .. }) = wanted.get(&key.0) else { continue };
+            let create = |(mut subscription, start): Granted| {
+                let earlier = self.generations.get(&(key.0, *served)).map(Generation::subscription);
+                if !self.has_column_ids() {
+                    subscription
+                        .shape
+                        .details
+                        .values_mut()
+                        .for_each(|details| details.collation = None);
+                } else if let Some(earlier) = earlier {
+                    let former_names = self.upstream.former_names(earlier, &subscription);
+                    subscription.shape.adopt_ids(&earlier.shape, &former_names);
+                }
+                Generation::new(&table.name, self.id(key), (subscription, start), mirror.on_error)
             };
             let answer = match subscription.and_then(create) {
                 Ok(generation) => {
