@@ -32,7 +32,8 @@ pub(super) const GENERATED_COLUMNS_VERSION: i32 = 18;
 /// Whether a publication has all changes of a table. Older servers have no `rowfilter`.
 const IS_COMPLETE: &str = "SELECT p.pubinsert AND p.pubupdate AND p.pubdelete AND p.pubtruncate \
     AND EXISTS (SELECT FROM pg_publication_tables t WHERE t.pubname = p.pubname \
-        AND format('%I.%I', t.schemaname, t.tablename) = $2 AND to_jsonb(t) ->> 'rowfilter' IS NULL) \
+        AND format('%I.%I', t.schemaname, t.tablename) = $2 \
+        AND ($3 OR to_jsonb(t) ->> 'rowfilter' IS NULL)) \
     FROM pg_publication p WHERE p.pubname::text = $1";
 /// The publications that have our form and that the user may change.
 const OWN: &str = "SELECT p.pubname::text, obj_description(p.oid, 'pg_publication'), \
@@ -141,9 +142,9 @@ impl Subscriber<'_> {
 
     async fn check_or_create(&self, table: &PublishedTable) -> Result<()> {
         let (name, publication) = (&table.remote.name, escape_identifier(&table.publication));
-        match is_complete(self.connection, &table.publication, name).await? {
+        match is_complete(self.connection, &table.publication, name, false).await? {
             Some(true) => return Ok(()),
-            Some(false) => return Err(permanent(incomplete(&table.publication, name))),
+            Some(false) => return Err(permanent(incomplete(&table.publication, name, false))),
             None => {}
         }
         if let Some(harm) = table.harm(self.connection).await? {
@@ -173,16 +174,18 @@ pub(super) async fn is_complete(
     connection: &Connection,
     publication: &str,
     table: &str,
+    may_filter: bool,
 ) -> Result<Option<bool>> {
-    let found = connection.query_opt(IS_COMPLETE, &[&publication, &table]).await;
+    let found = connection.query_opt(IS_COMPLETE, &[&publication, &table, &may_filter]).await;
     Ok(found.map_err(of_client)?.map(|row| row.get(0)))
 }
 
 /// Explains that a publication is not [complete](is_complete).
-pub(super) fn incomplete(publication: &str, table: &str) -> String {
+pub(super) fn incomplete(publication: &str, table: &str, may_filter: bool) -> String {
+    let rows = if may_filter { "" } else { " without a row filter" };
     format!(
         "publication {} does not have all changes of {table}; it must publish insert, update, \
-         delete and truncate without a row filter, and for a partitioned table set \
+         delete and truncate{rows}, and for a partitioned table set \
          publish_via_partition_root",
         escape_identifier(publication)
     )

@@ -124,6 +124,24 @@ impl Fingerprint {
         self.columns.keys()
     }
 
+    pub(super) fn part_oids(&self) -> impl Iterator<Item = u32> {
+        self.parts.keys().copied()
+    }
+
+    pub(super) fn number_of(&self, column: &str) -> Option<i16> {
+        self.columns.get(column).map(|column| column.number as i16)
+    }
+
+    pub(super) fn type_of(&self, column: &str) -> Option<(u32, i32)> {
+        self.columns.get(column).map(|column| column.type_id)
+    }
+
+    /// Renames a column, or without a new name removes it.
+    pub(super) fn rename_column(&mut self, from: &str, to: Option<String>) {
+        let column = self.columns.remove(from);
+        self.columns.extend(to.zip(column));
+    }
+
     pub(super) fn has_column_number(&self, number: i16) -> bool {
         self.columns.values().any(|column| column.number == number as usize)
     }

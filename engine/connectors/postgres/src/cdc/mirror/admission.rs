@@ -36,7 +36,7 @@ const OBSTRUCTION: &str = "SELECT coalesce(
     CASE WHEN NOT has_schema_privilege(c.relnamespace, 'USAGE') THEN format(
         'the user cannot read %s; run GRANT USAGE ON SCHEMA %s TO %I',
         $4, c.relnamespace::regnamespace, current_user)
-    WHEN NOT has_table_privilege(c.oid, 'SELECT') THEN format(
+    WHEN NOT has_any_column_privilege(c.oid, 'SELECT') THEN format(
         'the user cannot read %s; run GRANT SELECT ON %1$s TO %I', $4, current_user)
     WHEN row_security_active(c.oid) THEN format('row security hides rows of %s from the user; run \
         ALTER ROLE %I BYPASSRLS', $4, current_user)
@@ -89,11 +89,7 @@ fn key_of(table: &Definition, columns: &[MirroredColumn]) -> Result<Vec<usize>, 
 }
 
 /// Returns the shape of a table together with those that inherit from it, or else why it has none.
-fn shape(
-    members: &[Definition],
-    columns: &[MirroredColumn],
-    selection: &Selection,
-) -> Result<Shape, String> {
+fn shape(members: &[Definition], columns: &[MirroredColumn]) -> Result<Shape, String> {
     let mut key = key_of(&members[0], columns)?;
     let mut have_same_key = true;
     for heir in &members[1..] {
@@ -124,11 +120,7 @@ fn shape(
     for column in columns {
         shape.describe(column.field.name(), column.details.clone());
     }
-    for name in members[0].left_out.iter().filter(|name| !selection.excluded.contains(name)) {
-        let reason = "it is generated, and only PostgreSQL 18 or later sends a STORED column, to a source \
-            with 'types' = 'native'; compute it in a view";
-        shape.left_out.insert(name.clone(), reason.to_owned());
-    }
+    shape.left_out.clone_from(&members[0].reasons);
     Ok(shape)
 }
 
@@ -166,13 +158,13 @@ impl Source {
         for oid in members[0].descendants.clone() {
             members.push(catalog.definition(oid).await?.ok_or_else(dropped)?);
         }
-        let shape = match shape(&members, &columns, choices.selection) {
+        let shape = match shape(&members, &columns) {
             Ok(shape) => shape,
             Err(reason) => return Ok(Err(reason)),
         };
         let mut estimated_rows = None;
         for (index, member) in members.iter().enumerate() {
-            match self.estimate(catalog, member, !shape.key.is_empty()).await? {
+            match self.estimate(catalog, member, !shape.key.is_empty(), members.len() == 1).await? {
                 Ok(None) => {}
                 Ok(Some(rows)) => *estimated_rows.get_or_insert(0) += rows,
                 Err(reason) => return Ok(Err(if index == 0 { reason } else { of_heir(&reason) })),
@@ -187,6 +179,7 @@ impl Source {
         catalog: &Catalog,
         table: &Definition,
         is_keyed: bool,
+        is_alone: bool,
     ) -> Result<Result<Option<u64>, String>> {
         let (oid, is_own) = (table.oid, self.publication.is_own);
         let statement = format!("{TREE} {OBSTRUCTION}");
@@ -197,7 +190,7 @@ impl Source {
                 let harm = catalog.query_opt(&catalog.statements.harm, &[&oid]).await;
                 harm.map_err(of_client)?.map(|row| row.get(0))
             }
-            None => self.publication.lack(catalog, oid, &table.quoted).await?,
+            None => self.publication.lack(catalog, oid, &table.quoted, is_alone).await?,
             reason => reason,
         };
         Ok(reason.map_or(Ok(row.get::<_, Option<f64>>(1).map(|rows| rows as u64)), Err))
@@ -333,6 +326,7 @@ impl Source {
             forms: columns.iter().filter_map(form).collect(),
             left_out: table.left_out.clone(),
             added: BTreeMap::new(),
+            former_names: BTreeMap::new(),
             last_number: Some(table.last_number),
             digest: catalog.digests(&[oid], &self.publication).await?.remove(&oid),
             fingerprint: guard.accepted().get(&oid).cloned().ok_or_else(dropped)?,

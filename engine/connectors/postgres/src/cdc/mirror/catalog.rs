@@ -30,6 +30,8 @@ const DEFINITION: &str = "SELECT json_build_object(
     'is_partition', c.relispartition, 'last_number', c.relnatts,
     'columns', ARRAY(SELECT attname FROM pg_attribute
         WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped),
+    'denied', ARRAY(SELECT attname FROM pg_attribute WHERE attrelid = c.oid AND attnum > 0
+        AND NOT has_column_privilege(c.oid, attnum, 'SELECT') AND has_any_column_privilege(c.oid, 'SELECT')),
     'generated', ARRAY(SELECT json_build_array(attname, attgenerated = 's') FROM pg_attribute
         WHERE attrelid = c.oid AND attnum > 0 AND NOT attisdropped AND attgenerated <> ''),
     'descendants', ARRAY(WITH RECURSIVE heirs (oid) AS (
@@ -98,6 +100,11 @@ pub(super) struct Definition {
     pub(super) columns: Vec<String>,
     #[serde(default)]
     pub(super) left_out: Vec<String>,
+    /// Why each column is left out, unless the user has excluded it.
+    #[serde(default)]
+    pub(super) reasons: BTreeMap<String, String>,
+    /// The columns that the user may not read, if there are others.
+    pub(super) denied: Vec<String>,
     /// The generated columns, each with whether it is stored.
     pub(super) generated: Vec<(String, bool)>,
     /// The oids of the tables that inherit from it at any level, in ascending order.

@@ -29,6 +29,10 @@ use crate::types::{AlteredValues, MirrorDecoder};
 const SNAPSHOT: &str = "SELECT txid_current_snapshot()::text, \
     (SELECT count(set_config('rainstorm.key' || place, value, true)) \
         FROM unnest($1::text[]) WITH ORDINALITY k (value, place))";
+const MAY_LOCK: &str = "SELECT has_table_privilege($1::oid, 'SELECT') IS NOT FALSE";
+/// Whether one of the tables `$1` has another file now than in the snapshot.
+const HAS_NEW_FILE: &str = "SELECT EXISTS (SELECT FROM pg_class WHERE oid = ANY ($1::oid[]) \
+    AND relfilenode <> pg_relation_filenode(oid))";
 
 /// The transactions whose changes a query sees, by the 32 bits of their ids that the log has.
 struct Snapshot {
@@ -54,15 +58,20 @@ impl Snapshot {
 }
 
 /// Returns the statement that copies a range of `table`, which is a FROM clause.
-fn statement(table: &str, shape: &Shape, key: &[(String, String)], range: &KeyRange) -> String {
-    let columns = shape.columns.fields().iter().map(|field| escape_identifier(field.name()));
+fn statement(
+    (table, filter): (&str, Option<String>),
+    shape: &Shape,
+    key: &[(String, String)],
+    range: &KeyRange,
+) -> String {
+    let columns: Vec<_> = shape.names().map(|name| escape_identifier(name)).collect();
     let names: Vec<_> = key.iter().map(|(name, _)| escape_identifier(name)).collect();
     let compare = |operator: &str| {
         let values = key.iter().zip(1..).map(|((_, type_name), place)| {
             format!("current_setting('rainstorm.key{place}')::{type_name}")
         });
         format!(
-            " WHERE ({}) {operator} ({})",
+            " AND ({}) {operator} ({})",
             names.join(", "),
             values.collect::<Vec<_>>().join(", ")
         )
@@ -78,10 +87,36 @@ fn statement(table: &str, shape: &Shape, key: &[(String, String)], range: &KeyRa
             names.join(" USING <, ")
         ),
     };
-    format!(
-        "COPY (SELECT {} FROM {table}{clauses}) TO STDOUT",
-        columns.collect::<Vec<_>>().join(", ")
-    )
+    let filter = filter.as_deref().unwrap_or("true");
+    format!("COPY (SELECT {} FROM {table} WHERE ({filter}){clauses}) TO STDOUT", columns.join(", "))
+}
+
+/// Begins a transaction in which a table, whose FROM clause this is, can be read.
+///
+/// A table that is truncated or rewritten after a snapshot looks empty in it, so the lock comes first. A user
+/// with privileges on only some columns cannot take it so early, and checks the table's files instead.
+async fn lock(catalog: &Catalog, state: &State, from: &str) -> Result<()> {
+    let name = &state.name;
+    let may_lock = catalog.query_one(MAY_LOCK, &[&state.oid]).await.map_err(of_client)?.get(0);
+    let lock = if may_lock {
+        format!("LOCK {from} IN ACCESS SHARE MODE")
+    } else {
+        format!("SELECT FROM {from} LIMIT 0")
+    };
+    // Row security would hide rows whose changes are in the log.
+    let begin = format!(
+        "{BEGIN_SNAPSHOT}; SET LOCAL row_security = off; SET LOCAL lock_timeout = '2s'; {lock}"
+    );
+    let locked = catalog.batch_execute(&begin).await.map_err(|error| of_change(error, name));
+    locked.during(format_args!("copy {name}"))?;
+    if !may_lock {
+        let oids: Vec<_> =
+            state.fingerprint.part_oids().chain(state.descendants.iter().copied()).collect();
+        if catalog.query_one(HAS_NEW_FILE, &[&oids]).await.map_err(of_client)?.get(0) {
+            return Err(transient(format!("{name} was rewritten as its copy began")));
+        }
+    }
+    Ok(())
 }
 
 /// Checks that the table in the current snapshot is the one that a subscription describes.
@@ -123,14 +158,7 @@ pub(super) async fn begin(
     let (name, catalog) = (&state.name, source.catalog().await?);
     let is_whole = state.kind == "p" || !state.heirs.is_empty();
     let from = if is_whole { name.clone() } else { format!("ONLY {name}") };
-    // A table that is truncated or rewritten after a snapshot looks empty in it, so the lock comes
-    // first. Row security would hide rows whose changes are in the log.
-    let lock = format!(
-        "{BEGIN_SNAPSHOT}; SET LOCAL row_security = off; SET LOCAL lock_timeout = '2s'; \
-         LOCK {from} IN ACCESS SHARE MODE"
-    );
-    let locked = catalog.batch_execute(&lock).await.map_err(|error| of_change(error, name));
-    locked.during(format_args!("copy {name}"))?;
+    lock(&catalog, &state, &from).await?;
     let bound = match &range {
         KeyRange::After(Some(key), _) | KeyRange::Key(key) => decode_key(key)?,
         KeyRange::After(None, _) | KeyRange::All => Vec::new(),
@@ -146,7 +174,8 @@ pub(super) async fn begin(
         source.keep(other);
     }
     let table = check(source, &catalog, subscription, &state).await?;
-    let lines = catalog.copy_out(&statement(&from, shape, &table.key, &range)).await;
+    let filter = source.publication.row_filter(&catalog, name).await?;
+    let lines = catalog.copy_out(&statement((&from, filter), shape, &table.key, &range)).await;
     let reader = Reader {
         lines: Some(Box::pin(lines.map_err(of_client).during(format_args!("copy {name}"))?)),
         decoder: MirrorDecoder::new(shape, &state.forms, name),

@@ -281,8 +281,7 @@ impl Session {
                 (last_end, is_past_end, cursor.unsent) = (Some(cursor.end), false, 0);
             }
         }
-        let revised = followed.revision.map(|(index, it)| LogEvent::Revised(index, it));
-        self.send(Vec::from_iter(revised)).await
+        self.send(Vec::from_iter(followed.revised().await?)).await
     }
 
     /// Checks the tables that the log or the `polled` digests call in question. At a heartbeat it
@@ -398,6 +397,18 @@ impl<'a> Followed<'a> {
             }
         }
         Ok(is_read)
+    }
+
+    /// Returns the last event, if there is a revision.
+    async fn revised(mut self) -> Result<Option<LogEvent>> {
+        let Some((index, mut revision)) = self.revision.take() else { return Ok(None) };
+        if let Revision::Incompatible(_) = revision
+            && let Some(table) = self.tables.iter().find(|table| table.index == index)
+        {
+            let followed = Box::pin(table.follow_names(self.transaction.0)).await;
+            revision = followed.or_else(|error| of_error(error).map(|_| None))?.unwrap_or(revision);
+        }
+        Ok(Some(LogEvent::Revised(index, revision)))
     }
 
     /// Returns the collected changes, and the end that follows them.

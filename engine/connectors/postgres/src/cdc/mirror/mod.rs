@@ -6,6 +6,7 @@
 //! definition. Positions and the states of subscriptions are `stored`.
 
 mod admission;
+mod alterations;
 mod catalog;
 mod columns;
 mod copy;
@@ -16,7 +17,7 @@ mod stored;
 mod table;
 mod writers;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -53,6 +54,8 @@ const IDLE_TIME: Duration = Duration::from_secs(5);
 const RETENTION: &str = "SELECT (SELECT greatest(pg_current_wal_lsn() - restart_lsn, 0)::int8 \
     FROM pg_replication_slots WHERE slot_name::text = $1 AND restart_lsn IS NOT NULL), \
     current_setting('max_slot_wal_keep_size')";
+const GENERATED: &str = "it is generated, and only PostgreSQL 18 or later sends a STORED column, to a source \
+    with 'types' = 'native'; compute it in a view";
 
 /// The database of one shared source.
 #[derive(Debug)]
@@ -146,7 +149,7 @@ impl Source {
         lock(&self.idle).retain(|(_, used)| now.since(*used) < IDLE_TIME);
     }
 
-    /// Leaves out the columns of a table that the user has excluded, or that the log lacks.
+    /// Leaves out the columns of a table that the user has excluded or may not read, or that the log lacks.
     async fn selected(
         &self,
         catalog: &Catalog,
@@ -156,12 +159,25 @@ impl Source {
         let has_stored = self.has_native_types
             && !table.generated.is_empty()
             && self.publication.sends_generated(catalog).await?;
-        let is_left_out = |name: &mut String| {
+        let listed = self.publication.columns(catalog, table.oid).await?;
+        for name in &table.columns {
             let mut unsent =
                 table.generated.iter().filter(|(_, is_stored)| !(*is_stored && has_stored));
-            selection.excluded.contains(name) || unsent.any(|(generated, _)| generated == name)
-        };
-        table.left_out = table.columns.extract_if(.., is_left_out).collect();
+            let reason = if selection.excluded.contains(name) {
+                None
+            } else if unsent.any(|(generated, _)| generated == name) {
+                Some(GENERATED)
+            } else if listed.as_ref().is_some_and(|listed| !listed.contains(name)) {
+                Some("the publication's column list lacks it")
+            } else if table.denied.contains(name) {
+                Some("the user lacks the SELECT privilege on it")
+            } else {
+                continue;
+            };
+            table.left_out.push(name.clone());
+            table.reasons.extend(reason.map(|reason| (name.clone(), reason.to_owned())));
+        }
+        table.columns.retain(|name| !table.left_out.contains(name));
         Ok(table)
     }
 
@@ -260,6 +276,17 @@ impl Upstream for Mirror {
         let subscription = Box::pin(self.0.subscribe(&catalog, name, &choices)).await?;
         self.0.keep(catalog);
         Ok(subscription)
+    }
+
+    fn former_names(
+        &self,
+        earlier: &Subscription,
+        later: &Subscription,
+    ) -> BTreeMap<String, String> {
+        let states = State::decode(&earlier.state).ok().zip(State::decode(&later.state).ok());
+        states
+            .map(|(earlier, later)| alterations::former_names(&earlier, &later))
+            .unwrap_or_default()
     }
 
     async fn unsubscribe(&self, name: &RemoteName) -> Result<()> {

@@ -14,10 +14,13 @@ const COMMENT: &str =
     "SELECT obj_description(oid, 'pg_publication') FROM pg_publication WHERE pubname = $1::text";
 const MAY_CREATE: &str = "SELECT has_database_privilege(current_database(), 'CREATE'), \
     format('GRANT CREATE ON DATABASE %I TO %I', current_database(), current_user)";
-/// The name of table `$2` if publication `$1` lists it, and whether it lists only some columns.
-const ENTRY: &str = "SELECT r.prrelid::regclass::text, to_jsonb(r) ->> 'prattrs' IS NOT NULL \
+/// The name of table `$2` if publication `$1` lists it, and its column list if it has one.
+const ENTRY: &str = "SELECT r.prrelid::regclass::text, (SELECT array_agg(attname::text) FROM pg_attribute \
+        WHERE attrelid = r.prrelid AND attnum::text = ANY (regexp_split_to_array(to_jsonb(r) ->> 'prattrs', '\\D+'))) \
     FROM pg_publication p JOIN pg_publication_rel r ON r.prpubid = p.oid \
     WHERE p.pubname = $1::text AND r.prrelid = $2";
+const ROW_FILTER: &str = "SELECT to_jsonb(t) ->> 'rowfilter' FROM pg_publication_tables t \
+    WHERE pubname = $1::text AND format('%I.%I', schemaname, tablename) = $2";
 const SENDS_GENERATED: &str = "SELECT to_jsonb(p) ->> 'pubgencols' IS NOT DISTINCT FROM 's' \
     FROM pg_publication p WHERE pubname = $1::text";
 
@@ -51,7 +54,11 @@ impl Publication {
         Ok(row.map(|row| row.get::<_, Option<String>>(0).unwrap_or_default()))
     }
 
-    async fn entry(&self, catalog: &Catalog, oid: u32) -> Result<Option<(String, bool)>> {
+    async fn entry(
+        &self,
+        catalog: &Catalog,
+        oid: u32,
+    ) -> Result<Option<(String, Option<Vec<String>>)>> {
         let row = catalog.query_opt(ENTRY, &[&self.name, &oid]).await.map_err(of_client)?;
         Ok(row.map(|row| (row.get(0), row.get(1))))
     }
@@ -106,18 +113,40 @@ impl Publication {
         Ok(row.map_or(self.is_own, |row| row.get(0)))
     }
 
-    /// Explains why the user's publication does not serve for a table, if it does not.
+    /// Returns the columns of a table that the log has, if the publication lists them.
+    pub(super) async fn columns(&self, catalog: &Catalog, oid: u32) -> Result<Option<Vec<String>>> {
+        if self.is_own {
+            return Ok(None);
+        }
+        Ok(self.entry(catalog, oid).await?.and_then(|(_, columns)| columns))
+    }
+
+    /// Returns the condition that the rows of a table meet in the log, if the publication has one.
+    pub(super) async fn row_filter(
+        &self,
+        catalog: &Catalog,
+        table: &str,
+    ) -> Result<Option<String>> {
+        if self.is_own {
+            return Ok(None);
+        }
+        let row = catalog.query_opt(ROW_FILTER, &[&self.name, &table]).await.map_err(of_client)?;
+        Ok(row.and_then(|row| row.get(0)))
+    }
+
+    /// Explains why the user's publication does not serve for a table, if it does not. Only a table that
+    /// `is_alone`, without inheritance, may be published in part.
     pub(super) async fn lack(
         &self,
         catalog: &Catalog,
         oid: u32,
         table: &str,
+        is_alone: bool,
     ) -> Result<Option<String>> {
-        if is_complete(catalog, &self.name, table).await? != Some(true) {
-            return Ok(Some(incomplete(&self.name, table)));
+        if is_complete(catalog, &self.name, table, is_alone).await? != Some(true) {
+            return Ok(Some(incomplete(&self.name, table, is_alone)));
         }
-        let has_column_list = self.entry(catalog, oid).await?.is_some_and(|(_, has_list)| has_list);
-        Ok(has_column_list.then(|| {
+        Ok((!is_alone && self.columns(catalog, oid).await?.is_some()).then(|| {
             format!("publication {} has a column list for {table}; remove that list", self.quoted())
         }))
     }

@@ -78,8 +78,8 @@ impl Rows {
     /// Takes the description of the following changes. Returns whether it has unknown columns.
     pub(super) fn describe(&mut self, relation: &Relation, state: &State) -> Result<bool> {
         let (fields, columns) = (self.schema.fields(), &relation.columns);
-        let has_unknown = (columns.iter())
-            .any(|it| fields.find(&it.name).is_none() && !state.left_out.contains(&it.name));
+        let has_unknown =
+            (columns.iter()).any(|it| fields.find(&it.name).is_none() && !state.ignores(&it.name));
         let origin = |(name, type_id): (&String, &(u32, i32))| {
             let place = columns.iter().position(|column| column.name == *name);
             let problem = match (place, state.added.get(name)) {

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use crate::cdc::fingerprint::Fingerprint;
+use crate::cdc::pgoutput::Relation;
 use crate::cdc::position::Witness;
 use crate::cdc::slot::Bookmark;
 use crate::connection::replication::Lsn;
@@ -52,11 +53,15 @@ pub(super) struct State {
     /// The columns whose text is not read as it is.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub(super) forms: BTreeMap<String, Form>,
-    /// The generated and excluded columns, which the shape lacks.
+    /// The columns that are left out of the shape.
     #[serde(rename = "generated")]
     pub(super) left_out: Vec<String>,
     /// The columns that were added later, each with its text in the earlier rows.
     pub(super) added: BTreeMap<String, Option<String>>,
+    /// The former names of columns, each with the present name unless the column was dropped. The log may
+    /// still have them.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub(super) former_names: BTreeMap<String, Option<String>>,
     /// The highest column number when the shape was read. It is missing once the values of a column
     /// that the shape lacks have been ignored.
     pub(super) last_number: Option<i16>,
@@ -117,6 +122,24 @@ impl State {
     pub(super) fn into_members(mut self) -> Vec<Self> {
         let heirs = std::mem::take(&mut self.heirs);
         [self].into_iter().chain(heirs).collect()
+    }
+
+    /// Gives the columns in a description of the log their present names.
+    pub(super) fn update_names(&self, relation: &mut Relation) {
+        for (former, present) in &self.former_names {
+            let has = |name: &&String| relation.columns.iter().any(|column| column.name == **name);
+            if let Some(present) = present.as_ref().filter(|name| !has(name))
+                && let Some(column) =
+                    relation.columns.iter_mut().find(|column| column.name == *former)
+            {
+                column.name.clone_from(present);
+            }
+        }
+    }
+
+    /// Returns whether the log's column of this name is known not to be mirrored.
+    pub(super) fn ignores(&self, column: &String) -> bool {
+        self.left_out.contains(column) || self.former_names.get(column) == Some(&None)
     }
 
     pub(super) fn encode(&self) -> String {

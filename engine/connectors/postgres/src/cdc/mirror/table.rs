@@ -8,6 +8,7 @@ use rainstorm_core::Result;
 use rainstorm_core::connector::upstream::{Revision, Shape, Subscription, TransactionId};
 
 use super::Source;
+use super::alterations::{last_known_number, revision, with_present_names, with_wider_types};
 use super::catalog::{BEGIN_SNAPSHOT, Catalog, Definition};
 use super::columns::{Choices, with_new_labels};
 use super::rows::Rows;
@@ -15,7 +16,7 @@ use super::stored::State;
 use crate::catalog::RemoteColumn;
 use crate::cdc::changes::incompatible;
 use crate::cdc::cursor::Change;
-use crate::cdc::fingerprint::{Fingerprint, Guard};
+use crate::cdc::fingerprint::{Fingerprint, Guard, await_visibility};
 use crate::cdc::pgoutput::{Begin, Relation};
 use crate::cdc::published::TREE;
 use crate::connection::replication::Lsn;
@@ -92,7 +93,8 @@ impl<'a> Table<'a> {
         transaction: Begin,
         id: &TransactionId,
     ) -> Result<()> {
-        if let Some(relation) = self.pending.take() {
+        if let Some(mut relation) = self.pending.take() {
+            self.state.update_names(&mut relation);
             self.has_unknown_columns |= self.rows.describe(&relation, &self.state)?;
             self.guard.describe(&relation, transaction.id)?;
         }
@@ -119,6 +121,17 @@ impl<'a> Table<'a> {
         Ok(revision)
     }
 
+    /// Looks for renamed and dropped columns, once the table has been found incompatible in a transaction.
+    pub(super) async fn follow_names(&self, transaction: u32) -> Result<Option<Revision>> {
+        // A failed check leaves its connection in a transaction.
+        let catalog = self.source.catalog().await?;
+        await_visibility(&self.source.server, &catalog, &[transaction]).await?;
+        let revision =
+            with_present_names(&catalog, self.subscription.clone(), self.state.clone()).await?;
+        self.source.keep(catalog);
+        Ok(revision)
+    }
+
     async fn compare(&mut self, read: Lsn) -> Result<Option<Revision>> {
         let (oid, old) = (self.state.oid, self.guard.accepted());
         self.guard.check(read).await?;
@@ -136,10 +149,20 @@ impl<'a> Table<'a> {
             return self.extend(table, old, new).await.map(Some);
         }
         if let Some(shape) = with_new_labels(self.catalog, oid, shape).await? {
-            let subscription =
-                Subscription { shape, state: self.state.encode(), ..self.subscription.clone() };
-            let values = RecordBatch::new_empty(Arc::new(Schema::empty()));
-            return Ok(Some(Revision::Extended { subscription: Box::new(subscription), values }));
+            return Ok(Some(revision(
+                Subscription { shape, ..self.subscription.clone() },
+                &self.state,
+            )));
+        }
+        let choices =
+            Choices { is_native: self.source.has_native_types, selection, kept: &Schema::empty() };
+        let own = (&self.subscription, &self.state);
+        // The subscription of an heir lacks the states of its relatives.
+        if !self.has_relatives
+            && let Some(revision) =
+                with_wider_types(self.catalog, &choices, (&table, new), own).await?
+        {
+            return Ok(Some(revision));
         }
         let digests = self.catalog.digests(&[oid], &self.source.publication).await?;
         let digest = digests.get(&oid).copied().filter(|_| !self.guard.is_harmful());
@@ -166,14 +189,7 @@ impl<'a> Table<'a> {
     ) -> Result<Revision> {
         let (shape, mut state) = (&self.subscription.shape, self.state.clone());
         let all = RemoteColumn::all(self.catalog, state.oid).await?;
-        // After a gap in the numbers, the log may have a dropped column with the name of a new one.
-        let has_no_gap = |last: &i16| {
-            let later = all.iter().map(|it| it.number).filter(|number| number > last);
-            later.eq(last + 1..=table.last_number)
-        };
-        let Some(last) =
-            state.last_number.filter(has_no_gap).filter(|_| state.descendants.is_empty())
-        else {
+        let Some(last) = last_known_number(&state, &table, &all) else {
             return Ok(Revision::NeedsCopy);
         };
         let (is_native, selection) = (self.source.has_native_types, &self.subscription.selection);
@@ -182,7 +198,12 @@ impl<'a> Table<'a> {
             return Ok(Revision::NeedsCopy);
         };
         columns.retain(|column| shape.columns.fields().find(column.field.name()).is_none());
-        let is_new = |it: &RemoteColumn| it.number > last && !old.has_column_number(it.number);
+        // The log may still have another column under a former name.
+        let is_new = |column: &RemoteColumn| {
+            column.number > last
+                && !old.has_column_number(column.number)
+                && !state.former_names.contains_key(&column.name)
+        };
         // A rewrite stores values in the rows, and erases them from the catalog.
         if !columns.iter().all(|column| is_new(&column.remote)) || !new.has_files_of(old) {
             return Ok(Revision::NeedsCopy);
