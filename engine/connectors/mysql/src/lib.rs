@@ -21,6 +21,7 @@ mod settings;
 mod source;
 mod sql;
 mod stored;
+mod subscription;
 mod table;
 mod types;
 

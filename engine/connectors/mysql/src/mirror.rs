@@ -6,7 +6,6 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::{DataType, Field, Schema, SchemaRef};
 use async_trait::async_trait;
 use futures::StreamExt;
-use rainstorm_base::format::Format;
 use rainstorm_core::connector::upstream::{
     CopiedRows, Copy, HasHistory, Includes, KeyRange, Listed, Log, LogEvent, RemoteName,
     RowChanges, Selection, Shape, Subscription, TYPES, Upstream,
@@ -16,7 +15,6 @@ use rainstorm_core::option::{OptionResult, Options};
 use rainstorm_core::time::TimestampMs;
 use rainstorm_core::time::is_instant;
 use rainstorm_core::{Error, Result};
-use serde::{Deserialize, Serialize};
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
@@ -31,21 +29,10 @@ use crate::options::{STARTUP, TABLE, TINYINT_IS_BOOLEAN};
 use crate::settings::Settings;
 use crate::sql::literal;
 use crate::stored::Stored;
-use crate::table::{Definition, Table, Usage};
-use crate::types::{Column, Kind, details};
+use crate::subscription::{State, table_of};
+use crate::table::{Definition, Table};
+use crate::types::{Column, Kind, details, known_collation};
 use rainstorm_core::wording::type_sql;
-
-/// A [`Subscription::state`].
-#[derive(Debug, PartialEq, Serialize, Deserialize)]
-struct State {
-    since: GtidSet,
-    definition: Definition,
-}
-
-impl Stored for State {
-    const FORMAT: Format = Format::new("subscription to a MySQL table", 1);
-    const WHAT: &str = "the subscription to a MySQL table";
-}
 
 #[derive(Debug)]
 pub(crate) struct Mirror {
@@ -100,6 +87,15 @@ impl Mirror {
             let (kind, collation) = (column.sql_type.kind, remote.collation.as_deref());
             let mut details = details(kind, collation, field.data_type(), self.has_native_types);
             details.is_virtual = remote.is_virtual;
+            let mut references = table.references.iter();
+            let is_referencing =
+                references.any(|reference| reference.key.columns.contains(&column.name));
+            if is_referencing
+                && *field.data_type() == DataType::Utf8View
+                && matches!(kind, Kind::Char | Kind::Varchar)
+            {
+                details.collation = collation.and_then(known_collation);
+            }
             shape.describe(&column.name, details);
         }
         for reference in &table.references {
@@ -129,18 +125,6 @@ impl Mirror {
         let kept = kept.field_with_name(&column.name).ok().map(Field::data_type);
         kept.filter(can_stay).cloned().unwrap_or(own)
     }
-}
-
-fn table_of(subscription: &Subscription) -> Result<Table> {
-    let Subscription { name, shape, selection, ignores_new_columns, state, .. } =
-        subscription.clone();
-    let State { since, definition } = State::decode(&state)?;
-    if definition.columns.len() != shape.columns.fields().len() {
-        return Err(Error::restore(State::WHAT, "its columns are not those of its shape"));
-    }
-    let usage =
-        Usage::Mirrored { key: shape.key, ignores_new_columns, excluded: selection.excluded };
-    Ok(Table { name, definition, schema: shape.columns, since, usage })
 }
 
 #[async_trait]
@@ -371,24 +355,5 @@ impl Log for MirrorLog {
 
     fn complete_until(&self) -> Option<TimestampMs> {
         self.committed_ms.filter(|_| self.has_new_commits)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::types::Kind;
-
-    #[test]
-    fn version_1_of_a_state_is_read() {
-        let stored = r#"{"version":1,"since":"a:1-9","definition":{"columns":[
-            {"name":"id","type":{"kind":{"unsigned":8},"length":0},"charset":"binary",
-                "is_nullable":false,"is_auto_increment":true},
-            {"name":"size","type":{"kind":"enum","length":0,"labels":["s"]},"charset":"utf8",
-                "is_nullable":true,"is_auto_increment":false}],
-            "primary_key":[{"column":"id","collation":null,"is_descending":false,"is_prefix":false}]}}"#;
-        let state = State::decode(stored).unwrap();
-        assert_eq!(state.definition.columns[0].sql_type.kind, Kind::Unsigned(8));
-        assert_eq!(State::decode(&state.encode()).unwrap(), state);
     }
 }

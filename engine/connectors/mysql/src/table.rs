@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::SchemaRef;
 use rainstorm_core::connector::ErrorPolicy;
-use rainstorm_core::connector::upstream::{RemoteName, Revision};
+use rainstorm_core::connector::upstream::{RemoteName, Revision, Subscription};
 use serde::{Deserialize, Serialize};
 
 use crate::catalog::{KeyPart, RemoteColumn, RemoteTable};
@@ -23,11 +23,17 @@ pub(crate) struct Definition {
     pub(crate) references: Vec<Reference>,
 }
 
+impl Definition {
+    pub(crate) fn index_of(&self, name: &str) -> Option<usize> {
+        self.columns.iter().position(|column| is_same_column(&column.name, name))
+    }
+}
+
 /// Who reads a table.
 #[derive(Debug, Clone)]
 pub(crate) enum Usage {
-    /// A shared source. If there is a `key`, changes are upserts and deletions by these columns.
-    Mirrored { key: Vec<usize>, ignores_new_columns: bool, excluded: Vec<String> },
+    /// A shared source. If its shape has a key, changes are upserts and deletions by that.
+    Mirrored(Arc<Subscription>),
     /// A job, which has declared the columns that it reads. Changes have whole old rows.
     Declared(ErrorPolicy),
 }
@@ -51,7 +57,7 @@ pub(crate) const OTHER_KEY: &str = "it has another primary key";
 impl Table {
     pub(crate) fn key(&self) -> &[usize] {
         match &self.usage {
-            Usage::Mirrored { key, .. } => key,
+            Usage::Mirrored(subscription) => &subscription.shape.key,
             Usage::Declared(_) => &[],
         }
     }
@@ -75,7 +81,7 @@ impl Table {
 
     /// Returns the present form of the columns that are read, or else why the table cannot be read.
     pub(crate) fn columns_in(&self, present: &RemoteTable) -> Result<Vec<Column>, String> {
-        let is_mirrored = matches!(self.usage, Usage::Mirrored { .. });
+        let is_mirrored = matches!(self.usage, Usage::Mirrored(_));
         let refusal = if is_mirrored { present.refusal.clone() } else { present.refusal_of_job() };
         refusal.map_or(Ok(()), Err)?;
         if present.references != self.definition.references {
@@ -95,6 +101,14 @@ impl Table {
         if has_same_key { Ok(columns) } else { Err(OTHER_KEY.to_owned()) }
     }
 
+    /// Returns whether the catalog lacks a mirrored column, which a later statement in the log may explain.
+    pub(crate) fn may_be_behind(&self, present: &RemoteTable) -> bool {
+        matches!(self.usage, Usage::Mirrored(_))
+            && present.refusal.is_none()
+            && present.references == self.definition.references
+            && self.definition.columns.iter().any(|column| present.column(&column.name).is_none())
+    }
+
     /// Compares the table with the catalog, which may be ahead of the log.
     pub(crate) fn revision(&self, present: Option<&RemoteTable>) -> Option<Revision> {
         let Some(present) = present else {
@@ -104,9 +118,11 @@ impl Table {
         if let Err(reason) = self.columns_in(present) {
             return Some(Revision::Incompatible(reason));
         }
-        let Usage::Mirrored { ignores_new_columns: false, excluded, .. } = &self.usage else {
+        let Usage::Mirrored(subscription) = &self.usage else { return None };
+        if subscription.ignores_new_columns {
             return None;
-        };
+        }
+        let excluded = &subscription.selection.excluded;
         let known = self.definition.columns.iter().map(|column| &column.name).chain(excluded);
         let is_new =
             |column: &RemoteColumn| !known.clone().any(|name| is_same_column(name, &column.name));

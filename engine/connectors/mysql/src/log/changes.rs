@@ -119,21 +119,17 @@ impl Changes {
             Effect::AddCascade if !settings.logs_cascades => Err(
                 "it has got a foreign key with CASCADE or SET NULL, whose changes MySQL's log omits".to_owned(),
             ),
-            Effect::RemoveColumn(name) if self.index_of(name).is_some() => {
+            Effect::DropColumn(name) | Effect::RenameColumn { from: name, .. } if self.table.definition.index_of(name).is_some() => {
                 Err(format!("column '{name}' was dropped or renamed"))
             }
-            Effect::Modify(modification) => self.modify(modification),
+            Effect::Modify(modification) | Effect::RenameColumn { modification: Some(modification), .. } => self.modify(modification),
             _ => Ok(()),
         }
     }
 
-    fn index_of(&self, name: &str) -> Option<usize> {
-        self.table.definition.columns.iter().position(|column| is_same_column(&column.name, name))
-    }
-
     fn modify(&mut self, new: &Modification) -> Result<(), String> {
         let name = &new.column;
-        let Some(index) = self.index_of(name) else { return Ok(()) };
+        let Some(index) = self.table.definition.index_of(name) else { return Ok(()) };
         let sql_type = new.sql_type.as_ref().ok_or_else(|| retyped(name))?;
         self.table.check_type(index, sql_type)?;
         let definition = &mut self.table.definition;

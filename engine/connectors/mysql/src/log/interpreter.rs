@@ -19,8 +19,10 @@ use super::position::{LogPosition, START_AGAIN, Witness};
 use super::statement::{Effect, Statement};
 use super::writes;
 use crate::error::permanent;
+use crate::gtid::GtidSet;
 use crate::settings::Settings;
 use crate::sql::SqlMode;
+use crate::subscription::with_names;
 use crate::table::{Definition, Table};
 
 /// Earlier transactions do not wait for one that has more bytes than this.
@@ -169,6 +171,10 @@ impl Interpreter {
 
     pub(super) fn table(&self, index: usize) -> &Table {
         &self.tables[index].table
+    }
+
+    pub(super) fn has_read(&self, transactions: &GtidSet) -> bool {
+        self.position.gtids.covers(transactions)
     }
 
     pub(super) fn is_in_transaction(&self) -> bool {
@@ -467,8 +473,12 @@ impl Interpreter {
                 .map(|index| self.parents[index].child)
                 .collect();
             self.altered.extend(children);
+            let own = effects.iter().filter(|(table, _)| table == name);
+            let names: Vec<_> = own.filter_map(|(_, effect)| effect.names()).collect();
             for index in self.named(name) {
-                if *effect == Effect::Truncate {
+                if let Some(revision) = with_names(self.table(index), &names) {
+                    return Err(Stop::Revised(index, Box::new(revision)));
+                } else if *effect == Effect::Truncate {
                     self.transaction.changed.insert(index);
                     self.output.push(Event::Truncation(index, Arc::clone(&self.transaction.id)));
                 } else {

@@ -8,6 +8,7 @@ use arrow::datatypes::{Schema, SchemaRef};
 use mysql_async::binlog::RowsEventFlags;
 use mysql_async::binlog::events::{RowsEventData, TableMapEvent};
 use rainstorm_core::Result;
+use rainstorm_core::batch::TARGET_BATCH_ROWS;
 use rainstorm_core::connector::upstream::{ParentChanges, TransactionId};
 
 use super::changes::each_row;
@@ -25,7 +26,7 @@ pub(super) struct Parent {
     reference: Reference,
     /// The last table map as the log has it, and its layout.
     layout: Option<(Vec<u8>, Layout)>,
-    /// The referencing columns, if the mirror can apply the key.
+    /// The referencing columns, unless one is left out.
     columns: Option<SchemaRef>,
     /// The old and the new values.
     values: [RowBuilder; 2],
@@ -40,8 +41,7 @@ impl Parent {
             Some(table.schema.field_with_name(name).ok()?.clone().with_nullable(false))
         };
         let fields: Option<Vec<_>> = reference.key.columns.iter().map(field).collect();
-        let columns =
-            fields.filter(|_| reference.key.is_exact).map(|fields| Arc::new(Schema::new(fields)));
+        let columns = fields.map(|fields| Arc::new(Schema::new(fields)));
         let builder = || {
             let kinds =
                 reference.parent_columns.iter().map(|column| column.sql_type.kind).collect();
@@ -93,14 +93,10 @@ impl Parent {
             else {
                 return Ok(());
             };
-            if self.columns.is_none() {
-                return Err(format!(
-                    "MySQL's log omits what foreign key '{}' has done, and its columns have a collation or are left out",
-                    key.name
-                ));
+            if self.columns.is_some() {
+                self.values[0].push(old, false)?;
+                self.values[1].push(new.unwrap_or(old), false)?;
             }
-            self.values[0].push(old, false)?;
-            self.values[1].push(new.unwrap_or(old), false)?;
             self.is_deletion.push(new.is_none());
             self.transactions.push(Arc::clone(transaction));
             Ok(())
@@ -110,16 +106,18 @@ impl Parent {
     }
 
     pub(super) fn is_full(&self) -> bool {
-        self.values[0].is_full()
+        self.values[0].is_full() || self.is_deletion.len() >= TARGET_BATCH_ROWS
     }
 
     /// Takes the collected changes, if there are any.
     pub(super) fn take(&mut self) -> Result<Option<ParentChanges>> {
-        let Some(columns) = self.columns.as_ref().filter(|_| !self.is_deletion.is_empty()) else {
+        if self.is_deletion.is_empty() {
             return Ok(None);
-        };
-        let batch = |builder: &mut RowBuilder| {
-            RecordBatch::try_new(Arc::clone(columns), builder.finish()?.columns).map_err(permanent)
+        }
+        let batch = |builder: &mut RowBuilder| match &self.columns {
+            Some(columns) => RecordBatch::try_new(Arc::clone(columns), builder.finish()?.columns)
+                .map_err(permanent),
+            None => Ok(RecordBatch::new_empty(Arc::new(Schema::empty()))),
         };
         Ok(Some(ParentChanges {
             foreign_key: self.number,

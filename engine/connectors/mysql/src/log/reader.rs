@@ -1,6 +1,6 @@
 //! Receives the log in a task of its own, and decides when a batch of transactions ends.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
@@ -9,7 +9,7 @@ use futures::{FutureExt, StreamExt};
 use mysql_async::binlog::events::Event as LogEvent;
 use mysql_async::{BinlogStream, BinlogStreamRequest};
 use rainstorm_base::ids::unique_id;
-use rainstorm_core::connector::upstream::HasHistory;
+use rainstorm_core::connector::upstream::{HasHistory, Revision};
 use rainstorm_core::time::Instant;
 use rainstorm_core::{Error, Result};
 use tokio::sync::{mpsc, watch};
@@ -56,7 +56,14 @@ impl Follower {
         let (sender, events) = mpsc::channel(EVENTS_AHEAD);
         let all = (0..tables.len()).collect();
         let interpreter = Interpreter::new(settings.clone(), position, tables, has_history);
-        let mut reader = Reader { server: server.clone(), settings, interpreter, sender, obstacle };
+        let mut reader = Reader {
+            server: server.clone(),
+            settings,
+            interpreter,
+            deferred: BTreeMap::new(),
+            sender,
+            obstacle,
+        };
         let task = rainstorm_base::spawn(async move {
             let Err(stop) = Box::pin(reader.read(connection, &known, &all)).await;
             reader.finish(stop).await;
@@ -75,6 +82,8 @@ struct Reader {
     server: Server,
     settings: Settings,
     interpreter: Interpreter,
+    /// The revisions that become due once these transactions have been read, unless they alter the table.
+    deferred: BTreeMap<usize, (GtidSet, Revision)>,
     sender: mpsc::Sender<Result<Event>>,
     obstacle: Obstacle,
 }
@@ -142,7 +151,11 @@ impl Reader {
             let mut connection = self.server.connect().await?;
             // A statement is in the log before the catalog shows its result.
             connection.settled().await?;
-            self.compare(&mut connection, &self.interpreter.altered).await?;
+            self.compare(&mut connection, &self.interpreter.altered.clone()).await?;
+        }
+        let mut due = self.deferred.iter().filter(|(_, (end, _))| self.interpreter.has_read(end));
+        if let Some((index, (_, revision))) = due.next() {
+            return Err(Stop::Revised(*index, Box::new(revision.clone())));
         }
         self.interpreter.end()?;
         Ok(self.send().await?)
@@ -150,7 +163,7 @@ impl Reader {
 
     /// Stops if the catalog shows that one of these tables needs a revision.
     async fn compare(
-        &self,
+        &mut self,
         connection: &mut Connection,
         tables: &BTreeSet<usize>,
     ) -> Result<(), Stop> {
@@ -158,9 +171,13 @@ impl Reader {
             tables.iter().map(|it| self.interpreter.table(*it).name.clone()).collect();
         let present = catalog::describe(connection, &self.settings, &names).await?;
         for (index, name) in tables.iter().zip(&names) {
-            if let Some(revision) = self.interpreter.table(*index).revision(present.get(name)) {
+            self.deferred.remove(index);
+            let table = self.interpreter.table(*index);
+            let Some(revision) = table.revision(present.get(name)) else { continue };
+            if !present.get(name).is_some_and(|present| table.may_be_behind(present)) {
                 return Err(Stop::Revised(*index, Box::new(revision)));
             }
+            self.deferred.insert(*index, (connection.settled().await?, revision));
         }
         Ok(())
     }

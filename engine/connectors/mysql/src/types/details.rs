@@ -1,13 +1,36 @@
 //! Says where a mirrored column behaves differently than in MySQL.
 
 use arrow::datatypes::DataType;
-use rainstorm_core::connector::upstream::{ColumnDetails, Comparison, Mismatch};
+use rainstorm_core::connector::upstream::{
+    Characters, Collation, ColumnDetails, Comparison, Mismatch,
+};
 
 use super::column::Kind;
+
+/// The collations without Unicode's algorithm that ignore only the case of ASCII.
+const GENERAL: [&str; 5] = [
+    "utf8mb4_general_ci",
+    "utf8mb3_general_ci",
+    "utf8_general_ci",
+    "ascii_general_ci",
+    "latin1_swedish_ci",
+];
 
 /// Returns whether a column with this collation, if any, is compared as Rainstorm compares it.
 pub(crate) fn compares_bytes(collation: Option<&str>) -> bool {
     collation.is_none_or(|collation| collation == "utf8mb4_0900_bin")
+}
+
+/// Says which strings a collation takes for equal, unless it compares bytes or has the rules of a language.
+pub(crate) fn known_collation(name: &str) -> Option<Collation> {
+    let characters = match name.split_once('_')?.1 {
+        "bin" => Characters::Distinct,
+        "0900_as_cs" => Characters::DistinctAscii,
+        "0900_ai_ci" | "0900_as_ci" | "unicode_ci" | "unicode_520_ci" => Characters::CaselessAscii,
+        _ if GENERAL.contains(&name) => Characters::CaselessAscii,
+        _ => return None,
+    };
+    Some(Collation { characters, pads: !name.contains("_0900_") })
 }
 
 /// Describes a column of this kind that is mirrored as `data_type`.

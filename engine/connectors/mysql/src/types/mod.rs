@@ -14,5 +14,5 @@ pub(crate) use self::builder::{BATCH_ROWS, BuiltRows, RowBuilder};
 pub(crate) use self::cell::{Cell, Civil};
 pub(crate) use self::charset::Charset;
 pub(crate) use self::column::{Column, ColumnType, Kind};
-pub(crate) use self::details::{compares_bytes, details};
+pub(crate) use self::details::{compares_bytes, details, known_collation};
 pub(crate) use self::mapping::is_supported;

@@ -40,14 +40,19 @@ pub(super) enum Effect {
     Break(&'static str),
     DropKey,
     AddCascade,
-    /// A column is dropped or renamed.
-    RemoveColumn(String),
+    DropColumn(String),
+    /// Any modification has the new name.
+    RenameColumn {
+        from: String,
+        to: String,
+        modification: Option<Modification>,
+    },
     Modify(Modification),
     /// Any other clause of ALTER TABLE, whose result the catalog shows.
     Other,
 }
 
-/// The new definition of a column that keeps its name.
+/// The new definition of a column.
 #[derive(Debug, PartialEq)]
 pub(super) struct Modification {
     pub(super) column: String,
@@ -61,6 +66,17 @@ pub(super) struct Modification {
 
 const RENAMED: Effect = Effect::Break("it was renamed or replaced");
 const EXCHANGED: Effect = Effect::Break("its rows were exchanged with a partition");
+
+impl Effect {
+    /// Returns the column that loses its name, with any new one.
+    pub(super) fn names(&self) -> Option<(&str, Option<&str>)> {
+        match self {
+            Self::DropColumn(name) => Some((name, None)),
+            Self::RenameColumn { from, to, .. } => Some((from, Some(to))),
+            _ => None,
+        }
+    }
+}
 
 impl Statement {
     /// Reads a statement that the server has accepted while `database` was the default.
@@ -176,21 +192,31 @@ fn alteration(mut clause: Tokens<'_>, mode: SqlMode) -> Option<Effect> {
         }
         "DROP" => {
             clause.skip("COLUMN");
-            Some(Effect::RemoveColumn(clause.text()?.to_owned()))
+            Some(Effect::DropColumn(clause.text()?.to_owned()))
         }
         "RENAME" if clause.skip_any(&["INDEX", "KEY"]) => None,
         "RENAME" if clause.skip("COLUMN") => {
             let (old, _, new) = (clause.text()?, clause.skip("TO"), clause.text()?);
-            (!is_same_column(old, new)).then(|| Effect::RemoveColumn(old.to_owned()))
+            (!is_same_column(old, new)).then(|| Effect::RenameColumn {
+                from: old.to_owned(),
+                to: new.to_owned(),
+                modification: None,
+            })
         }
         "RENAME" => Some(RENAMED),
         verb @ ("MODIFY" | "CHANGE") => {
             clause.skip("COLUMN");
             let old = clause.text()?;
-            Some(if verb == "CHANGE" && !is_same_column(old, clause.text()?) {
-                Effect::RemoveColumn(old.to_owned())
+            let new = if verb == "CHANGE" { clause.text()? } else { old };
+            let modification = modification(new, clause, mode);
+            Some(if is_same_column(old, new) {
+                Effect::Modify(modification)
             } else {
-                Effect::Modify(modification(old, clause, mode))
+                Effect::RenameColumn {
+                    from: old.to_owned(),
+                    to: new.to_owned(),
+                    modification: Some(modification),
+                }
             })
         }
         "CONVERT" => {

@@ -49,12 +49,11 @@ fn statements_that_replace_rows_break_the_table() {
 
 #[test]
 fn clauses_about_columns_and_keys_are_told_apart() {
-    let removed = |name: &str| Effect::RemoveColumn(name.to_owned());
+    let removed = |name: &str| Effect::DropColumn(name.to_owned());
     for (text, expected) in [
         ("truncate table `t`", Effect::Truncate),
         ("ALTER TABLE t DROP a, ADD a INT", removed("a")),
         ("ALTER TABLE t DROP `key`", removed("key")),
-        ("ALTER TABLE t CHANGE COLUMN a b INT", removed("a")),
         ("ALTER TABLE t DROP PRIMARY KEY, ADD PRIMARY KEY (a)", Effect::DropKey),
         ("DROP INDEX `PRIMARY` ON shop.t", Effect::DropKey),
         (
@@ -63,6 +62,13 @@ fn clauses_about_columns_and_keys_are_told_apart() {
         ),
     ] {
         assert_eq!(effects_on_t(text), [expected], "{text}");
+    }
+}
+
+#[test]
+fn a_column_is_renamed_in_two_ways() {
+    for text in ["ALTER TABLE t CHANGE COLUMN a b INT", "ALTER TABLE t RENAME COLUMN `a` TO b"] {
+        assert_eq!(effects_on_t(text)[0].names(), Some(("a", Some("b"))), "{text}");
     }
 }
 
