@@ -1,6 +1,11 @@
-"""A source follows the routine migrations of a realistic schema under load, without an admin."""
+"""Routine migrations of a realistic schema flow under load from a source through views to sinks.
+
+A person is needed only for a changed key, a value that does not fit, and a column in use that is
+dropped or converted.
+"""
 
 import random
+import re
 from contextlib import closing, suppress
 from pathlib import Path
 
@@ -98,12 +103,69 @@ MYSQL = [
     "SET foreign_key_checks = 0; DELETE FROM members WHERE id = 20",
     "ALTER TABLE votes DROP PRIMARY KEY, ADD PRIMARY KEY (id, member)",
 ]
+# The migrations that a target gets first.
+WIDER_TARGETS = {
+    r"loans \w+ renewals": "ALTER TABLE report.loans ALTER renewals TYPE bigint",
+    r"fees \w+ amount": "ALTER TABLE report.fees ALTER amount TYPE numeric(12, 4)",
+    r"reviews \w+ stars": "ALTER TABLE report.reviews ALTER stars TYPE int",
+}
+# After these, a person creates the view, the target and the sink of the table again.
+BREAKING = [
+    r"(members) DROP (note|phone)",
+    r"(loans) DROP allowed",
+    r"(members) \w+ (joined|email) ",
+    r"(loans|votes) DROP .* ADD PRIMARY KEY",
+]
+# After these, a person accepts NULL for a value that does not fit.
+MISFITS = [r"(loans) SET due", r"(members) SET active"]
+# A sink needs a key, so it reads these tables through their views.
+KEYLESS = {
+    "searches": ("SELECT member, COUNT(phrase) AS n FROM shop.searches GROUP BY member", "member"),
+    "rooms": ("SELECT id, MAX(seats) AS seats FROM shop.rooms GROUP BY id", "id"),
+}
+COLUMNS = """SELECT attname, format_type(atttypid, atttypmod) FROM pg_attribute
+    WHERE attrelid = '{}'::regclass AND attnum > 0 ORDER BY attnum"""
+KEY = """SELECT column_name FROM information_schema.key_column_usage
+    WHERE table_schema = 'shop' AND table_name = '{}' ORDER BY ordinal_position"""
 DEADLOCKS = (psycopg.errors.DeadlockDetected, pymysql.OperationalError, pymysql.IntegrityError)
 
 
-def migrate(server, rainstorm, schema, migrations):
+def connect(mirror, target, table):
+    """Gives a table a view, and a sink into a new table of the target."""
+    query, key = KEYLESS.get(table, (f"SELECT * FROM shop.{table}", None))
+    mirror.sql(f"CREATE MATERIALIZED VIEW of_{table} AS {query}")
+    relation = f"of_{table}" if key else f"shop.{table}"
+    key = key or ", ".join(name for (name,) in mirror.sql(KEY.format(table)))
+    columns = ", ".join(" ".join(column) for column in mirror.sql(COLUMNS.format(relation)))
+    target.sql(f"""DROP TABLE IF EXISTS report.{table};
+        CREATE TABLE report.{table} ({columns}, PRIMARY KEY ({key}))""")
+    mirror.sql(f"CREATE SINK to_{table} FROM {relation} {target.jdbc(f'report.{table}')}")
+
+
+def apply(migration, mirror, target):
+    def tables(patterns):
+        return [found[1] for pattern in patterns if (found := re.search(pattern, migration))]
+
+    print(migration, flush=True)
+    for pattern, statement in WIDER_TARGETS.items():
+        if re.search(pattern, migration):
+            target.sql(statement)
+    mirror.server.sql(migration)
+    for table in tables(MISFITS):
+        mirror.sql(f"ALTER SOURCE shop ALTER TABLE {table} SET ('on-error' = 'null')")
+    for table in tables(BREAKING):
+        mirror.sql(f"DROP SINK to_{table}; DROP MATERIALIZED VIEW of_{table}")
+        mirror.flush()
+        connect(mirror, target, table)
+    # Other migrations meet a table that is still being copied.
+    if random.random() < 0.3:
+        mirror.flush()
+
+
+def migrate(server, target, rainstorm, schema, migrations):
     server.sql((Path(__file__).parent / "library" / schema).read_text())
-    rainstorm.slots = 2 * len(VIEWS)
+    target.sql("CREATE SCHEMA report")
+    rainstorm.slots = 64
 
     def write(has_ended):
         while not has_ended.wait(0.05):
@@ -112,18 +174,18 @@ def migrate(server, rainstorm, schema, migrations):
 
     with closing(Mirrored(server, rainstorm)) as mirror:
         mirror.create(more=NATIVE)
-        assert {row[3] for row in mirror.sql("SHOW SOURCES")} == {"running"}
+        sources = mirror.sql("SHOW SOURCES")
+        assert {row[3] for row in sources} == {"running"}
+        tables = [row[1].removeprefix("shop.") for row in sources]
         mirror.sql("SET 'parallelism.default' = '1'")
         for name, query in VIEWS.items():
             mirror.sql(f"CREATE MATERIALIZED VIEW {name} AS {query}")
+        for table in tables:
+            connect(mirror, target, table)
         with running(write):
             for pair in zip(COMMON, migrations, strict=True):
                 for migration in pair:
-                    print(migration, flush=True)
-                    server.sql(migration)
-                    # Other migrations meet a table that is still being copied.
-                    if random.random() < 0.3:
-                        mirror.flush()
+                    apply(migration, mirror, target)
             # Some migrations store a value that does not fit its column.
             found = mirror.sql("VERIFY SOURCE shop")
             lossy = {table for table, result, *_ in found if result == "lost"}
@@ -135,14 +197,20 @@ def migrate(server, rainstorm, schema, migrations):
         for name, query in VIEWS.items():
             mirror.assert_same(query, f"SELECT * FROM {name}")
         mirror.assert_same("SELECT id, abstract, copies, luck FROM shop.books")
+        mirror.assert_same("SELECT id, abstract FROM books", "SELECT id, summary FROM of_books")
         mirror.assert_same("SELECT id, code FROM shop.languages")
+        states = mirror.sql("SELECT name, state, error FROM rainstorm.pipelines")
+        assert [row for row in states if row[1:] != ("running", None)] == []
+        for table in tables:
+            assert mirror.verify(f"MATERIALIZED VIEW of_{table}") == {}, table
+            assert mirror.verify(f"SINK to_{table}") == {}, table
 
 
 @pytest.mark.long
 def test_forty_migrations_of_postgres(postgres, rainstorm):
-    migrate(postgres, rainstorm, "postgres.sql", POSTGRES)
+    migrate(postgres, postgres, rainstorm, "postgres.sql", POSTGRES)
 
 
 @pytest.mark.long
-def test_forty_migrations_of_mysql(mysql, rainstorm):
-    migrate(mysql, rainstorm, "mysql.sql", MYSQL)
+def test_forty_migrations_of_mysql(mysql, postgres, rainstorm):
+    migrate(mysql, postgres, rainstorm, "mysql.sql", MYSQL)
