@@ -11,7 +11,7 @@ use datafusion::physical_expr::PhysicalExpr;
 use datafusion::physical_expr::expressions::{Column, binary, lit};
 use rainstorm_binder::stream::{Properties, RowWindow, WindowPart, window_fields};
 use rainstorm_core::graph::{OperatorSpec, Window, WindowSpec};
-use rainstorm_core::time::Zone;
+use rainstorm_core::time::{Zone, is_instant};
 use rainstorm_core::traverse::Traverse as _;
 use rainstorm_functions::at_time_zone;
 
@@ -283,7 +283,10 @@ impl Layout {
 
     /// Adds an expression unless it is already present, and returns its index.
     pub(super) fn add(&mut self, expr: &Arc<dyn PhysicalExpr>, field: &FieldRef) -> usize {
-        let found = self.outputs.iter().position(|(known, _)| known == expr);
+        // DataFusion takes two constant timestamps for equal even if only one has a time zone.
+        let found = self.outputs.iter().position(|(known, own)| {
+            known == expr && is_instant(own.data_type()) == is_instant(field.data_type())
+        });
         found.unwrap_or_else(|| {
             self.outputs.push((Arc::clone(expr), Arc::clone(field)));
             self.outputs.len() - 1
