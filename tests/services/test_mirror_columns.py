@@ -58,10 +58,55 @@ def test_views_follow_a_renaming_that_comes_with_a_new_copy(server, rainstorm):
             server.sql("ALTER TABLE t CHANGE n m bigint")
         server.sql("INSERT INTO t VALUES (2, 5000000000)")
         mirror.assert_same("SELECT id, m FROM t", "SELECT id, n FROM v")
-        # A column that takes the name of another takes its place in views too.
+        # A column that takes the name of a dropped one takes its place in views too.
         server.sql("""ALTER TABLE t ADD later bigint DEFAULT 3;
             ALTER TABLE t DROP COLUMN m; ALTER TABLE t RENAME COLUMN later TO m""")
         wait_until("the view has the column", lambda: mirror.sql("SELECT SUM(n) FROM v") == [(6,)])
+
+
+@pytest.mark.parametrize(
+    ("of_postgres", "of_mysql"),
+    [
+        (
+            "RENAME a TO x; ALTER TABLE t ADD a int DEFAULT 9",
+            "RENAME COLUMN a TO x, ADD a int DEFAULT 9",
+        ),
+        (
+            "RENAME a TO x; ALTER TABLE t RENAME b TO a; ALTER TABLE t RENAME x TO b",
+            "RENAME COLUMN a TO b, RENAME COLUMN b TO a",
+        ),
+        ("DROP b; ALTER TABLE t RENAME a TO b", "DROP b, CHANGE a b int"),
+    ],
+    ids=["added", "swapped", "dropped"],
+)
+def test_a_view_keeps_its_column_when_names_are_used_again(
+    server, rainstorm, of_postgres, of_mysql
+):
+    server.sql(
+        "CREATE TABLE t (id int PRIMARY KEY, a int, b int); INSERT INTO t VALUES (1, 10, 20)"
+    )
+    with closing(Mirrored(server, rainstorm)) as mirror:
+        mirror.create()
+        mirror.sql("CREATE MATERIALIZED VIEW v AS SELECT id, a FROM shop.t")
+        mirror.sql("CREATE VIEW plain AS SELECT id, a FROM shop.t")
+        server.sql(f"ALTER TABLE t {of_postgres if hasattr(server, 'jdbc') else of_mysql}")
+        server.sql("UPDATE t SET id = 2")
+        for step in "FLUSH", "ALTER SOURCE shop REFRESH TABLE t":
+            mirror.flush()
+            mirror.sql(step)
+            mirror.assert_same("SELECT * FROM shop.t")
+            assert mirror.sql("SELECT * FROM v UNION ALL SELECT * FROM plain") == [(2, 10)] * 2
+
+
+def test_an_excluded_column_stays_out_under_a_new_name(server, rainstorm):
+    server.sql("CREATE TABLE t (id int PRIMARY KEY, secret text); INSERT INTO t VALUES (1, 's')")
+    with closing(Mirrored(server, rainstorm)) as mirror:
+        mirror.create("TABLES (t WITH ('exclude-columns' = 'secret'))")
+        server.sql("ALTER TABLE t RENAME COLUMN secret TO other; INSERT INTO t VALUES (2, 's')")
+        for step in "FLUSH", "ALTER SOURCE shop REFRESH TABLE t":
+            mirror.flush()
+            mirror.sql(step)
+            mirror.assert_same("SELECT id FROM t", "SELECT * FROM shop.t")
 
 
 @pytest.mark.parametrize("key", ["PRIMARY KEY", ""])

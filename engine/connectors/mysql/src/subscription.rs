@@ -2,10 +2,8 @@
 
 use std::sync::Arc;
 
-use arrow::array::RecordBatch;
-use arrow::datatypes::Schema;
 use rainstorm_base::format::Format;
-use rainstorm_core::connector::upstream::{Revision, Subscription};
+use rainstorm_core::connector::upstream::Subscription;
 use rainstorm_core::{Error, Result};
 use serde::{Deserialize, Serialize};
 
@@ -36,42 +34,62 @@ pub(crate) fn table_of(subscription: &Subscription) -> Result<Table> {
     Ok(Table { name: subscription.name.clone(), definition, schema, since, usage })
 }
 
-/// Returns the revision for the columns that one statement renames, or without a new name drops. There is none if
-/// it concerns no mirrored column, a key loses a column, or a column takes the name of another.
+/// Returns the subscription after one statement has renamed columns, or without a new name dropped them. There is
+/// none if that concerns no column of the subscription, or a key loses a column.
 ///
-/// The log is then read again from before the statement, which no longer finds those columns.
-pub(crate) fn with_names(table: &Table, names: &[(&str, Option<&str>)]) -> Option<Revision> {
-    let Usage::Mirrored(subscription) = &table.usage else { return None };
-    let mut subscription = Subscription::clone(subscription);
-    let mut definition = table.definition.clone();
-    if names.iter().filter_map(|(_, to)| *to).any(|to| definition.index_of(to).is_some()) {
-        return None;
-    }
+/// The log is then read again from before the statement, which no longer finds those columns. It would if one
+/// takes the name of another, and must then be `skipped`.
+pub(crate) fn with_names(
+    table: &Table,
+    names: &[(&str, Option<&str>)],
+    skipped: Option<&str>,
+) -> Option<Subscription> {
+    let Usage::Mirrored(earlier) = &table.usage else { return None };
+    let mut subscription = Subscription::clone(earlier);
+    let mut state = State { since: table.since.clone(), definition: table.definition.clone() };
+    skipped.inspect(|transaction| state.since.insert(transaction));
+    let mut renamed = Vec::new();
     for (from, to) in names {
+        if let Some(to) =
+            to.filter(|_| earlier.selection.excluded.iter().any(|name| is_same_column(name, from)))
+        {
+            subscription.selection.exclude(to);
+        }
+        let definition = &mut state.definition;
         let Some(index) = definition.index_of(from) else { continue };
-        let from = definition.columns[index].name.clone();
-        let mut key =
-            definition.primary_key.iter_mut().filter(|part| is_same_column(&part.column, &from));
-        let mut references = definition.references.iter_mut().map(|reference| &mut reference.key);
+        let from = &definition.columns[index].name;
+        let is_in_key = definition
+            .primary_key
+            .iter()
+            .any(|part| is_same_column(&part.column, from))
+            || definition.references.iter().any(|reference| reference.key.columns.contains(from));
         if let Some(to) = to {
-            key.for_each(|part| part.column = to.to_lowercase());
-            references.for_each(|key| key.rename_column(&from, to));
-            (*to).clone_into(&mut definition.columns[index].name);
-            subscription.shape.rename_column(&from, to);
-            subscription.selection.rename_column(&from, to);
-        } else if key.next().is_some() || references.any(|key| key.columns.contains(&from)) {
+            // All names change at once. MySQL has no name with this character.
+            let aside = format!("\0{to}");
+            rename(&mut subscription, definition, index, &aside);
+            renamed.push((aside, to));
+        } else if is_in_key {
             return None;
         } else {
             definition.columns.remove(index);
             subscription.shape.remove_column(index);
         }
     }
-    if definition == table.definition || definition.columns.is_empty() {
-        return None;
+    for (aside, to) in renamed {
+        let index = state.definition.index_of(&aside)?;
+        rename(&mut subscription, &mut state.definition, index, to);
     }
-    subscription.state = State { since: table.since.clone(), definition }.encode();
-    let values = RecordBatch::new_empty(Arc::new(Schema::empty()));
-    Some(Revision::Extended { subscription: Box::new(subscription), values })
+    let has_changed = subscription != **earlier && !state.definition.columns.is_empty();
+    has_changed.then(|| Subscription { state: state.encode(), ..subscription })
+}
+
+fn rename(subscription: &mut Subscription, definition: &mut Definition, index: usize, to: &str) {
+    let from = std::mem::replace(&mut definition.columns[index].name, to.to_owned());
+    let key = definition.primary_key.iter_mut().filter(|part| is_same_column(&part.column, &from));
+    key.for_each(|part| part.column = to.to_lowercase());
+    definition.references.iter_mut().for_each(|reference| reference.key.rename_column(&from, to));
+    subscription.shape.rename_column(&from, to);
+    subscription.selection.rename_column(&from, to);
 }
 
 #[cfg(test)]

@@ -2,11 +2,12 @@
 
 use std::sync::Arc;
 
-use arrow::array::ArrayRef;
+use arrow::array::{ArrayRef, RecordBatch};
+use arrow::datatypes::Schema;
 use mysql_async::binlog::events::{RowsEventData, TableMapEvent};
 use rainstorm_core::Result;
 use rainstorm_core::connector::RejectedRow;
-use rainstorm_core::connector::upstream::{Misfit, TransactionId};
+use rainstorm_core::connector::upstream::{Misfit, Revision, TransactionId};
 use rainstorm_core::time::TimestampMs;
 
 use super::bytes::Bytes;
@@ -14,6 +15,7 @@ use super::layout::Layout;
 use super::statement::{Effect, Modification};
 use crate::settings::Settings;
 use crate::sql::is_same_column;
+use crate::subscription::{table_of, with_names};
 use crate::table::{OTHER_KEY, Table, retyped};
 use crate::types::{BuiltRows, Cell, Kind, RowBuilder};
 
@@ -125,6 +127,25 @@ impl Changes {
             Effect::Modify(modification) | Effect::RenameColumn { modification: Some(modification), .. } => self.modify(modification),
             _ => Ok(()),
         }
+    }
+
+    /// Returns the revision for the columns that a statement with these effects renames or drops, if they need no copy.
+    pub(super) fn follow_names(&self, effects: &[&Effect], transaction: &str) -> Option<Revision> {
+        let names: Vec<_> = effects.iter().filter_map(|effect| effect.names()).collect();
+        let mut new_names = names.iter().filter_map(|(_, to)| *to);
+        let reuses_name = new_names.any(|to| self.table.definition.index_of(to).is_some());
+        let subscription = with_names(&self.table, &names, reuses_name.then_some(transaction))?;
+        // A statement that is skipped must do nothing else that matters.
+        let mut renamed = Self::new(table_of(&subscription).ok()?);
+        for effect in effects.iter().filter(|_| reuses_name) {
+            match effect {
+                Effect::RenameColumn { modification: Some(new), .. } => renamed.modify(new).ok()?,
+                Effect::RenameColumn { .. } | Effect::DropColumn(_) | Effect::Other => {}
+                _ => return None,
+            }
+        }
+        let values = RecordBatch::new_empty(Arc::new(Schema::empty()));
+        Some(Revision::Extended { subscription: Box::new(subscription), values })
     }
 
     fn modify(&mut self, new: &Modification) -> Result<(), String> {

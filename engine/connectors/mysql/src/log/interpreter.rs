@@ -22,7 +22,6 @@ use crate::error::permanent;
 use crate::gtid::GtidSet;
 use crate::settings::Settings;
 use crate::sql::SqlMode;
-use crate::subscription::with_names;
 use crate::table::{Definition, Table};
 
 /// Earlier transactions do not wait for one that has more bytes than this.
@@ -474,9 +473,10 @@ impl Interpreter {
                 .collect();
             self.altered.extend(children);
             let own = effects.iter().filter(|(table, _)| table == name);
-            let names: Vec<_> = own.filter_map(|(_, effect)| effect.names()).collect();
+            let own: Vec<_> = own.map(|(_, effect)| effect).collect();
             for index in self.named(name) {
-                if let Some(revision) = with_names(self.table(index), &names) {
+                if let Some(revision) = self.tables[index].follow_names(&own, &self.transaction.id)
+                {
                     return Err(Stop::Revised(index, Box::new(revision)));
                 } else if *effect == Effect::Truncate {
                     self.transaction.changed.insert(index);

@@ -21,6 +21,13 @@ impl Selection {
     pub fn rename_column(&mut self, from: &str, to: &str) {
         self.types.0 = with_field(&self.types.0, from, |field| field.with_name(to));
     }
+
+    /// Leaves out one more column. Returns whether that is a change.
+    pub fn exclude(&mut self, column: &str) -> bool {
+        let is_new = self.excluded.iter().all(|name| name != column);
+        self.excluded.extend(is_new.then(|| column.to_owned()));
+        is_new
+    }
 }
 
 impl Shape {
@@ -89,19 +96,17 @@ impl Shape {
         self.change_details(column, |details| details.id = Some(id));
     }
 
-    /// Takes the ids from the shape of an earlier copy. `former_names` has the renamed columns by their present names.
-    ///
-    /// A name that both shapes have keeps its id, even if another column has taken it. That is how a migration
-    /// replaces a column.
+    /// Takes the ids from the shape of an earlier copy. `former_names` has the names that columns are known to have
+    /// had there. Any other column takes the id of the column with its name, unless that lives on under another.
     pub fn adopt_ids(&mut self, earlier: &Self, former_names: &BTreeMap<String, String>) {
         let mut added = Vec::new();
         for field in Arc::clone(&self.columns).fields() {
             let name = field.name();
-            let renamed = former_names.get(name).filter(|former| self.type_of(former).is_none());
-            let known = [name]
-                .into_iter()
-                .chain(renamed)
-                .find_map(|name| Some((name, earlier.type_of(name)?)));
+            let renamed = former_names.get(name).filter(|former| earlier.type_of(former).is_some());
+            let is_free = |name: &&String| former_names.values().all(|former| former != *name);
+            let known = renamed
+                .or(Some(name).filter(is_free))
+                .and_then(|name| Some((name, earlier.type_of(name)?)));
             let Some((former, data_type)) = known else {
                 added.push(name.clone());
                 continue;
@@ -119,9 +124,15 @@ impl Shape {
                 details.fill = fill;
             });
         }
+        self.dropped_ids.clone_from(&earlier.dropped_ids);
         for name in added {
             self.assign_id(&name, earlier);
         }
+        // A history still reads the earlier copy.
+        let is_dropped = |id: &&str| self.names().all(|name| self.id_of(name) != *id);
+        let dropped: Vec<_> =
+            earlier.names().map(|name| earlier.id_of(name)).filter(is_dropped).collect();
+        self.dropped_ids.extend(dropped.into_iter().map(str::to_owned));
     }
 
     /// Returns one of its foreign keys with the ids of the referencing columns in place of their names.
@@ -139,7 +150,10 @@ impl Shape {
                         && (details.comparison.is_none() || details.collation.is_some())
                 })
         };
-        key.is_exact || key.columns.iter().all(is_comparable)
+        let is_collated = |name: &String| {
+            self.details.get(name).is_some_and(|details| details.collation.is_some())
+        };
+        key.is_exact || key.columns.iter().all(is_comparable) && key.columns.iter().any(is_collated)
     }
 }
 
@@ -174,13 +188,14 @@ mod tests {
     }
 
     #[test]
-    fn a_new_copy_follows_names_first_and_then_renamed_columns() {
-        let mut earlier = shape(&["a", "b", "c", "id"]);
+    fn a_new_copy_follows_renamed_columns_first_and_then_names() {
+        let mut earlier = shape(&["a", "b", "c", "gone", "again", "id"]);
         earlier.rename_column("a", "first");
         let former =
             [("second", "b"), ("old_c", "c")].map(|(new, old)| (new.to_owned(), old.to_owned()));
-        let mut copy = shape(&["first", "second", "old_c", "c", "a", "id"]);
+        let mut copy = shape(&["first", "second", "old_c", "c", "a", "again", "id"]);
         copy.adopt_ids(&earlier, &former.into());
-        assert_eq!(ids(&copy), ["a", "b", "old_c", "c", "a_2", "id"]);
+        assert_eq!(ids(&copy), ["a", "b", "c", "c_2", "a_2", "again", "id"]);
+        assert_eq!(copy.dropped_ids, ["gone"]);
     }
 }

@@ -89,7 +89,7 @@ pub struct Shape {
     /// The foreign keys that change its rows without a trace in the log.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub foreign_keys: Vec<ForeignKey>,
-    /// The ids of the columns that were dropped since the table was copied.
+    /// The ids of the columns that have been dropped.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub dropped_ids: Vec<String>,
 }

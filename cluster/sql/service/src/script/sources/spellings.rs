@@ -94,6 +94,10 @@ impl OfColumn {
         parents: &ParentChanges,
         column: usize,
     ) -> Result<Option<ParentChanges>> {
+        // A mirrored parent may have been given another type.
+        if parents.old.column(column).as_string_view_opt().is_none() {
+            return Ok(None);
+        }
         // A later change may find the rows that an earlier one has given a new value.
         self.wanted = Self::new(self.collation, parents.old.column(column)).wanted;
         self.note(parents.new.column(column));

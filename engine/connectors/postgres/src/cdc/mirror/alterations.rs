@@ -41,6 +41,29 @@ pub(super) fn last_known_number(
     state.last_number.filter(has_no_gap).filter(|_| state.descendants.is_empty())
 }
 
+/// Returns the revision that keeps the excluded columns out under their new names, if any has been renamed.
+pub(super) fn with_renamed_exclusions(
+    subscription: &Subscription,
+    state: &State,
+    all: &[RemoteColumn],
+) -> Option<Revision> {
+    let mut selection = subscription.selection.clone();
+    let mut state = state.clone();
+    for name in &subscription.selection.excluded {
+        let number = state.fingerprint.number_of(name);
+        let Some(column) = all.iter().find(|column| Some(column.number) == number) else {
+            continue;
+        };
+        if selection.exclude(&column.name) {
+            state.left_out.push(column.name.clone());
+            state.former_names.insert(name.clone(), None);
+        }
+    }
+    state.digest = None;
+    (selection != subscription.selection)
+        .then(|| revision(Subscription { selection, ..subscription.clone() }, &state))
+}
+
 /// Returns the revision for renamed and dropped columns, if there are any and the log's names are unambiguous.
 pub(super) async fn with_present_names(
     catalog: &Catalog,
@@ -51,7 +74,9 @@ pub(super) async fn with_present_names(
     let table = catalog.definition(state.oid).await?;
     let all = RemoteColumn::all(catalog, state.oid).await?;
     catalog.run("COMMIT").await?;
-    if table.and_then(|table| last_known_number(&state, &table, &all)).is_none() {
+    if let Some(revision) = with_renamed_exclusions(&subscription, &state, &all) {
+        return Ok(Some(revision));
+    } else if table.and_then(|table| last_known_number(&state, &table, &all)).is_none() {
         return Ok(None);
     }
     let known = state.fingerprint.clone();

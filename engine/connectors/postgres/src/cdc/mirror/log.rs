@@ -403,7 +403,8 @@ impl<'a> Followed<'a> {
     async fn revised(mut self) -> Result<Option<LogEvent>> {
         let Some((index, mut revision)) = self.revision.take() else { return Ok(None) };
         if let Revision::Incompatible(_) = revision
-            && let Some(table) = self.tables.iter().find(|table| table.index == index)
+            && let Some(table) =
+                self.tables.iter().find(|table| table.index == index && !table.has_relatives)
         {
             let followed = Box::pin(table.follow_names(self.transaction.0)).await;
             revision = followed.or_else(|error| of_error(error).map(|_| None))?.unwrap_or(revision);

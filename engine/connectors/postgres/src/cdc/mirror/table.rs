@@ -8,7 +8,9 @@ use rainstorm_core::Result;
 use rainstorm_core::connector::upstream::{Revision, Shape, Subscription, TransactionId};
 
 use super::Source;
-use super::alterations::{last_known_number, revision, with_present_names, with_wider_types};
+use super::alterations::{
+    last_known_number, revision, with_present_names, with_renamed_exclusions, with_wider_types,
+};
 use super::catalog::{BEGIN_SNAPSHOT, Catalog, Definition};
 use super::columns::{Choices, with_new_labels};
 use super::rows::Rows;
@@ -145,6 +147,14 @@ impl<'a> Table<'a> {
         let Subscription { shape, selection, .. } = &self.subscription;
         let table = self.source.selected(self.catalog, table, selection).await?;
         table.check(&self.state, shape)?;
+        if table.has_columns_beyond(shape) && !selection.excluded.is_empty() {
+            let all = RemoteColumn::all(self.catalog, oid).await?;
+            if let Some(revision) = with_renamed_exclusions(&self.subscription, &self.state, &all)
+                .filter(|_| !self.has_relatives)
+            {
+                return Ok(Some(revision));
+            }
+        }
         if table.has_columns_beyond(shape) && !self.subscription.ignores_new_columns {
             return self.extend(table, old, new).await.map(Some);
         }

@@ -109,7 +109,8 @@ impl Generation {
     ) -> bool {
         // Without a key, the log could later retract a row with values that the copy lacks.
         let only_deletes = key.on_delete == Some(Action::Cascade) && key.on_update.is_none();
-        let can_finish = (self.is_copying() || self.state.omission.is_some())
+        let can_finish = self.may_omit
+            && (self.is_copying() || self.state.omission.is_some())
             && (only_deletes || !self.relation.key.is_empty());
         if can_finish && !self.is_untouched() && self.state.omission.is_none() {
             self.state.omission = Some(cause.to_owned());

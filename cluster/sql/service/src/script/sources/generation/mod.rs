@@ -78,6 +78,8 @@ pub(super) struct Generation {
     /// The losses of the ranges that this leader has copied, which for a twin are all ranges.
     pub(super) losses: Losses,
     pub(super) spellings: Spellings,
+    /// Whether all nodes can read a state that has an omission.
+    pub(super) may_omit: bool,
 }
 
 /// A consistent generation, as a worker gets it.
@@ -163,6 +165,7 @@ impl Generation {
             parts: Vec::new(),
             losses: Losses::default(),
             spellings: Spellings::default(),
+            may_omit: false,
         })
     }
 

@@ -248,14 +248,16 @@ impl Tables {
         let wanted = wanted_in(catalog, &self.source);
         self.definition =
             catalog.source_with_id(&self.source.id).and_then(|own| own.shared_source());
-        self.take_subscriptions(&wanted);
+        self.take_subscriptions(&wanted).await?;
         self.generations.retain(|(table, number), _| {
             wanted.get(table).is_some_and(|table| table.described().needs(*number))
         });
         for Wanted { table, .. } in wanted.values() {
             hand_over(&self.timeline, table).await?;
         }
+        let is_upgraded = self.is_upgraded();
         for ((table, number), generation) in &mut self.generations {
+            generation.may_omit = is_upgraded;
             if [Some(wanted[table].served), wanted[table].checked].contains(&Some(*number)) {
                 generation.stop_if_incomplete();
             }
@@ -329,23 +331,14 @@ impl Tables {
     }
 
     /// Makes a generation of each subscription that the database has granted.
-    fn take_subscriptions(&mut self, wanted: &BTreeMap<u64, Wanted>) {
-        for (key, subscription) in std::mem::take(&mut self.subscribed) {
+    async fn take_subscriptions(&mut self, wanted: &BTreeMap<u64, Wanted>) -> Result<()> {
+        for (key, mut subscription) in std::mem::take(&mut self.subscribed) {
             let Some(Wanted { table, mirror, served, .. }) = wanted.get(&key.0) else { continue };
-            let create = |(mut subscription, start): Granted| {
-                let earlier = self.generations.get(&(key.0, *served)).map(Generation::subscription);
-                if !self.has_column_ids() {
-                    subscription
-                        .shape
-                        .details
-                        .values_mut()
-                        .for_each(|details| details.collation = None);
-                } else if let Some(earlier) = earlier {
-                    let former_names = self.upstream.former_names(earlier, &subscription);
-                    subscription.shape.adopt_ids(&earlier.shape, &former_names);
-                }
-                Generation::new(&table.name, self.id(key), (subscription, start), mirror.on_error)
-            };
+            if let Ok((subscription, _)) = &mut subscription {
+                self.inherit_ids(subscription, (key.0, *served), &self.id(key)).await?;
+            }
+            let create =
+                |granted| Generation::new(&table.name, self.id(key), granted, mirror.on_error);
             let answer = match subscription.and_then(create) {
                 Ok(generation) => {
                     self.generations.insert(key, generation);
@@ -356,6 +349,7 @@ impl Tables {
             };
             self.machine.answered(key, answer, self.pipelines.node.clock.instant());
         }
+        Ok(())
     }
 
     fn facts(&self, wanted: &BTreeMap<u64, Wanted>) -> Facts<RemoteName> {

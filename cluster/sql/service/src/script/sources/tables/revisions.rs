@@ -1,12 +1,17 @@
 //! Follows the changes of a table's definition in the database.
 
+use std::future::ready;
+use std::sync::Arc;
+
 use arrow::array::RecordBatch;
 use rainstorm_base::sync::lock;
+use rainstorm_catalog::{Catalog, GenerationId, Relation};
 use rainstorm_core::connector::upstream::{Revision, Subscription};
 use rainstorm_core::{Error, Result};
 use rainstorm_pipelines::source::Key;
+use rainstorm_planner::table_of_generation;
 
-use super::Tables;
+use super::{Tables, Wanted, wanted_in};
 
 impl Tables {
     /// Acts on a change of a table's definition in the database.
@@ -45,7 +50,16 @@ impl Tables {
         subscription: Subscription,
         values: &RecordBatch,
     ) -> Result<()> {
-        let has_ids = self.has_column_ids();
+        let has_ids = self.is_upgraded();
+        let known = self
+            .generations
+            .get(&key)
+            .map(|generation| &generation.subscription().selection.excluded);
+        let mut excluded = subscription.selection.excluded.clone();
+        excluded.retain(|name| known.is_some_and(|known| !known.contains(name)));
+        if !excluded.is_empty() {
+            self.exclude(key.0, &excluded).await?;
+        }
         let Some(generation) = self.generations.get_mut(&key) else { return Ok(()) };
         let alteration = generation.alteration(subscription, values, has_ids)?;
         // A view that breaks must find the rows as they were, and a new copy may cure it.
@@ -62,7 +76,8 @@ impl Tables {
         for (_, later) in self.generations.range_mut((key.0, key.1 + 1)..=(key.0, u64::MAX)) {
             let shape = &later.subscription().shape;
             let is_renamed = |name: &&String| {
-                own.type_of(name).is_some() && own.id_of(name) != shape.id_of(name)
+                excluded.contains(name)
+                    || own.type_of(name).is_some() && own.id_of(name) != shape.id_of(name)
             };
             let renamed = shape.names().find(is_renamed).cloned();
             if let Some(name) = renamed {
@@ -72,8 +87,61 @@ impl Tables {
         Ok(())
     }
 
-    /// Returns whether all nodes can read columns whose ids differ from their names.
-    pub(super) fn has_column_ids(&self) -> bool {
+    /// Leaves out the columns of a table in its later copies too.
+    async fn exclude(&self, table: u64, columns: &[String]) -> Result<()> {
+        let exclude = |mut catalog: Catalog| {
+            if let Some(Wanted { table, mut mirror, .. }) =
+                wanted_in(&catalog, &self.source).remove(&table)
+            {
+                for column in columns {
+                    mirror.selection.exclude(column);
+                }
+                let mut table = Arc::unwrap_or_clone(table);
+                table.set_mirror(&mirror);
+                catalog.put_relation(Relation::Table(Arc::new(table)));
+            }
+            ready(Ok(catalog))
+        };
+        self.pipelines.planner.change_catalog(exclude).await
+    }
+
+    /// Gives the subscription of a new generation the ids that its columns have in the served one.
+    pub(super) async fn inherit_ids(
+        &self,
+        subscription: &mut Subscription,
+        served: Key,
+        id: &GenerationId,
+    ) -> Result<()> {
+        if !self.is_upgraded() {
+            subscription.shape.details.values_mut().for_each(|details| details.collation = None);
+            return Ok(());
+        }
+        let Some(generation) = self.generations.get(&served) else { return Ok(()) };
+        let earlier = generation.subscription();
+        let former_names = self.upstream.former_names(earlier, subscription);
+        let mut renamed = subscription.shape.clone();
+        renamed.adopt_ids(&earlier.shape, &former_names);
+        // A migration replaces a column by dropping it and giving its name to another. Views of the dropped one
+        // then continue with that.
+        let is_dropped = |name: &String| {
+            earlier.shape.type_of(name).is_some()
+                && former_names.values().all(|former| former != name)
+        };
+        let mut others = former_names.clone();
+        others.retain(|name, _| !is_dropped(name));
+        if others != former_names
+            && let Ok(table) = table_of_generation(&generation.table.name, id, &renamed)
+            && self.serving.would_break(served, table).await?
+        {
+            subscription.shape.adopt_ids(&earlier.shape, &others);
+        } else {
+            subscription.shape = renamed;
+        }
+        Ok(())
+    }
+
+    /// Returns whether all nodes can read the ids, fills and collations of columns, and the omissions of copies.
+    pub(super) fn is_upgraded(&self) -> bool {
         !self.pipelines.planner.members.has_release("0.4")
     }
 }
