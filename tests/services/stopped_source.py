@@ -2,8 +2,8 @@
 
     python tests/services/stopped_source.py BINARY tests/compat/ENTRY/source.tar.xz
 
-One table has gained a column. Another has native types, options and a value that does not fit, and
-waits for a broken view. test_stopped_job.py continues the source.
+One table has added, renamed, dropped and widened columns. Another has native types, options and a
+value that does not fit, and waits for a broken view. test_stopped_job.py continues the source.
 """
 
 import sys
@@ -18,7 +18,7 @@ TOTAL = "SELECT * FROM total"
 
 
 def stop_source(postgres: Postgres, rainstorm: Rainstorm) -> None:
-    postgres.sql("""CREATE TABLE items (id int PRIMARY KEY, n int);
+    postgres.sql("""CREATE TABLE items (id int PRIMARY KEY, n int, price numeric(5, 2), old int);
         CREATE TABLE changed (id int PRIMARY KEY, n int, due date, span interval, hidden int);
         INSERT INTO changed VALUES (1, 1, 'infinity', '1 day', 1);
         INSERT INTO items SELECT n, n FROM generate_series(1, 20) n""")
@@ -28,7 +28,9 @@ def stop_source(postgres: Postgres, rainstorm: Rainstorm) -> None:
         CREATE MATERIALIZED VIEW total AS SELECT SUM(n) AS n FROM shop.items;
         CREATE MATERIALIZED VIEW broken AS SELECT n FROM shop.changed; VERIFY SOURCE shop""")
     postgres.sql("ALTER TABLE changed DROP n")
-    postgres.sql("ALTER TABLE items ADD note text; INSERT INTO items VALUES (21, 90, 'new')")
+    postgres.sql("""ALTER TABLE items RENAME n TO amount;
+        ALTER TABLE items DROP old, ALTER price TYPE numeric(9, 2), ADD note text DEFAULT 'old';
+        INSERT INTO items VALUES (21, 90, 1500, 'new')""")
     wait_until("the view is current", lambda: rainstorm.sql(TOTAL) == [{"n": 300}])
     wait_until("a table waits", lambda: "broken" in str(rainstorm.sql("SHOW SOURCES")))
 

@@ -72,9 +72,9 @@ def check_stopped_table(rainstorm, postgres):
     assert rainstorm.sql("SELECT * FROM shop.changed") == [{"id": 1, "n": "one"}]
 
 
-def check_waiting_table(rainstorm, postgres):
+def check_waiting_table(rainstorm, postgres, result="equal"):
     verified = "SELECT verify_result FROM rainstorm.pipelines WHERE name = 'shop'"
-    assert rainstorm.sql(verified) == [{"verify_result": "equal"}]
+    assert rainstorm.sql(verified) == [{"verify_result": result}]
     rainstorm.sql("DROP MATERIALIZED VIEW broken; FLUSH SOURCE shop")
     assert "infinity" in str(rainstorm.sql("SHOW SOURCES"))
     postgres.sql("UPDATE changed SET due = '2030-01-01'")
@@ -84,10 +84,22 @@ def check_waiting_table(rainstorm, postgres):
     assert list(row) == ["id", "due", "span"]
 
 
+def check_column_ids(rainstorm, postgres):
+    rows = rainstorm.sql("SELECT * FROM shop.items WHERE id = 20")
+    assert rows == [{"id": 20, "amount": 20, "price": None, "note": "old"}]
+    assert rainstorm.sql("SELECT id FROM shop.items WHERE price = 1500") == [{"id": 21}]
+    # Since 0.5.0, VERIFY counts the value that did not fit as a difference.
+    check_waiting_table(rainstorm, postgres, result="different")
+
+
 @pytest.mark.xdist_group("port 19432")
 @pytest.mark.parametrize(
     ("entry", "check"),
-    [("0.3.0-pipeline", check_stopped_table), ("0.4.0-objects", check_waiting_table)],
+    [
+        ("0.3.0-pipeline", check_stopped_table),
+        ("0.4.0-objects", check_waiting_table),
+        ("0.5.0-columns", check_column_ids),
+    ],
 )
 def test_a_stopped_source_continues_from_its_position(rainstorm, entry, check):
     archive = HERE.parent / "compat" / entry / "source.tar.xz"
