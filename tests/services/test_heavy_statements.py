@@ -142,7 +142,7 @@ def run_all(database, connection, cap):
             try:
                 connection.execute(statement)
             except psycopg.Error as error:
-                assert "--memory-limit" in str(error), statement
+                assert re.search("--memory-limit|memory-budget", str(error)), statement
 
 
 def test_no_statement_takes_a_node_past_twice_its_limit(rainstorm):

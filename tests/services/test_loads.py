@@ -133,7 +133,12 @@ def test_a_worker_reads_a_busy_log_until_the_leader_must(postgres, rainstorm, ev
         mirror.create()
         if event in ("verify", "kill"):
             mirror.sql("ALTER TABLE shop.b SET HISTORY = INTERVAL '1' HOUR")
-        postgres.sql("UPDATE a SET v = 1")
+        # A slow leader may take too long for one burst to count as busy.
+        for _ in range(5):
+            postgres.sql("UPDATE a SET v = v + 1")
+            mirror.flush()
+            if "a worker reads the log" in rainstorm.log("m1"):
+                break
         wait_until("a worker reads", lambda: "a worker reads the log" in rainstorm.log("m1"))
         change_and_compare()
         assert "returns the log" not in rainstorm.log("w1")
