@@ -157,7 +157,8 @@ def test_a_cascade_finds_each_spelling_of_a_text_key(mysql, rainstorm, collation
     mysql.sql(f"""CREATE TABLE carts (id {text} PRIMARY KEY);
         CREATE TABLE items (id int PRIMARY KEY, cart {text},
             FOREIGN KEY (cart) REFERENCES carts (id) ON DELETE CASCADE ON UPDATE CASCADE);
-        CREATE TABLE notes (id int PRIMARY KEY, FOREIGN KEY (id) REFERENCES items (id) ON DELETE CASCADE);
+        CREATE TABLE notes (id int PRIMARY KEY,
+            FOREIGN KEY (id) REFERENCES items (id) ON DELETE CASCADE);
         INSERT INTO carts VALUES ('ab'), ('Cd'), ('ef'), ('gh'), ('ij');
         INSERT IGNORE INTO items VALUES (1, 'ab'), (2, 'AB'), (3, 'aB'), (4, 'ab '), (5, 'cd'),
             (6, 'Cd'), (7, 'ef'), (8, 'gh'), (9, 'ij'); INSERT INTO notes SELECT id FROM items""")
@@ -165,7 +166,8 @@ def test_a_cascade_finds_each_spelling_of_a_text_key(mysql, rainstorm, collation
         mirror.create()
         for change in [
             "DELETE FROM carts WHERE id = 'ab'",
-            "INSERT IGNORE INTO items VALUES (10, 'eF'), (11, 'ef '); DELETE FROM carts WHERE id = 'ef'",
+            "INSERT IGNORE INTO items VALUES (10, 'eF'), (11, 'ef '); "
+            "DELETE FROM carts WHERE id = 'ef'",
             "UPDATE carts SET id = 'xY' WHERE id = 'Cd'; DELETE FROM carts WHERE id = 'xY'",
         ]:
             mysql.sql(change)
@@ -185,7 +187,8 @@ def test_a_copy_finishes_while_cascades_cannot_be_applied(mysql, rainstorm):
         CREATE TABLE items (id int PRIMARY KEY, cart varchar(9),
             FOREIGN KEY (cart) REFERENCES carts (id) ON DELETE CASCADE);
         INSERT INTO carts {numbers} CONCAT('é', i) FROM s;
-        INSERT INTO items {numbers} a.i * 30 + b.i, CONCAT('é', a.i) FROM s a, s b WHERE b.i <= 30""")
+        INSERT INTO items {numbers} a.i * 30 + b.i, CONCAT('é', a.i)
+            FROM s a, s b WHERE b.i <= 30""")
     with closing(Mirrored(mysql, rainstorm)) as mirror:
         mirror.create()
         mirror.sql("CREATE MATERIALIZED VIEW v AS SELECT COUNT(*) FROM shop.items")

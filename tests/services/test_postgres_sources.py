@@ -264,7 +264,7 @@ def test_only_a_change_that_breaks_a_view_waits_for_a_person(postgres, mirror):
         ("+", "1", "51.00"),
     ]
 
-    postgres.sql("ALTER TABLE customers RENAME name TO title; UPDATE customers SET title = 'x'")
+    postgres.sql("ALTER TABLE customers DROP name, ADD title text DEFAULT 'x'")
     assert "names" in mirror.await_state("customers", "stopped")
     assert "names" in mirror.error("ALTER SOURCE shop REFRESH TABLE customers")
     assert "has stopped" in mirror.warnings("SELECT * FROM names")

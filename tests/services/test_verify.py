@@ -52,7 +52,7 @@ def test_a_mirror_of_postgres_is_repaired_and_a_broken_view_is_not_compared(post
         mirror.sql("CREATE MATERIALIZED VIEW v AS SELECT * FROM shop.t")
         mirror.sql("CREATE MATERIALIZED VIEW w AS SELECT n FROM shop.t")
         mirror.sql(f"CREATE SINK s FROM v {postgres.jdbc('out')}")
-        postgres.sql("ALTER TABLE t RENAME n TO m")
+        postgres.sql("ALTER TABLE t DROP n, ADD m int")
         assert "sink 's'" in mirror.error("FLUSH SOURCE shop")
         mirror.sql("CREATE OR REPLACE MATERIALIZED VIEW w AS SELECT m FROM shop.t")
         assert mirror.verify("MATERIALIZED VIEW v")["v"].startswith("cannot be verified")
