@@ -110,7 +110,10 @@ impl SetAside {
             return Ok(None);
         }
         check_stored_view(session, parsed, qualified)?;
-        check_not_captured(session, parsed)?;
+        // In the default dialect, scripts rely on a view's names being resolved each time it is read.
+        if session.settings.is_postgres() {
+            check_not_captured(session, parsed)?;
+        }
         if !qualified.has_public() {
             return Ok(None);
         }
