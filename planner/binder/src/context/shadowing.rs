@@ -73,6 +73,10 @@ fn check_stored_view(
 
 /// Refuses a new temporary relation that would take the place of a stored one in a temporary view.
 fn check_not_captured(session: &Session, parsed: &ParsedStatement) -> Result<(), SqlError> {
+    // Spares most sessions a copy of each statement.
+    if !session.temporary.relations().any(|own| matches!(own, Relation::View(_))) {
+        return Ok(());
+    }
     let mut found = None;
     each_name(&mut parsed.statement.clone(), &mut |name, place| {
         let would_hide = place == Place::New { is_temporary: true }
