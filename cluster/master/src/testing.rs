@@ -180,7 +180,7 @@ impl worker_server::Worker for FakeWorker {
 #[derive(Debug, Default)]
 pub(crate) struct FakeMembers {
     members: Mutex<Vec<Member>>,
-    subscribers: Mutex<Vec<mpsc::UnboundedSender<Event>>>,
+    subscribers: Mutex<rainstorm_membership::Subscribers>,
 }
 
 impl FakeMembers {
@@ -210,7 +210,7 @@ impl FakeMembers {
     }
 
     fn tell(&self, event: &Event) {
-        self.subscribers.lock().unwrap().retain(|it| it.send(event.clone()).is_ok());
+        self.subscribers.lock().unwrap().tell(event);
     }
 }
 
@@ -235,8 +235,7 @@ impl Membership for FakeMembers {
     }
 
     fn subscribe(&self) -> (Vec<(Member, Health)>, mpsc::UnboundedReceiver<Event>) {
-        let (sender, receiver) = mpsc::unbounded_channel();
-        self.subscribers.lock().unwrap().push(sender);
+        let receiver = self.subscribers.lock().unwrap().add();
         (self.members(), receiver)
     }
 }

@@ -3,6 +3,7 @@
 //! Membership is advisory: it decides when to fail over, but correctness never depends on it.
 //!
 //! - `member`: [`Member`], [`Event`] and the [`Membership`] trait that other crates use
+//! - `subscribers`: the channels of those events
 //! - `release`: which versions can be members of one cluster
 //! - [`swim`]: the SWIM protocol, as a state machine without I/O
 //! - `gossip`: [`Gossip`], which runs SWIM over the network
@@ -12,6 +13,7 @@ mod gossip;
 mod member;
 mod release;
 mod seeds;
+mod subscribers;
 pub mod swim;
 #[cfg(test)]
 mod tests;
@@ -21,4 +23,5 @@ pub use gossip::exchange::{Contact, find_cluster};
 pub use gossip::thread::GossipThread;
 pub use member::{Event, GRACE, Health, Member, Membership, MembershipRef, NodeId, Role};
 pub use seeds::Seeds;
+pub use subscribers::Subscribers;
 pub use swim::boot_of;

@@ -19,7 +19,7 @@ const TURNS_PER_DAY: i64 = 3;
 /// The timeline deletes its records 2,000 at a time, which takes months here. A fence stays for each leader.
 const RECORDS: &str = "catalog/_timeline/records";
 const RECORDS_MAX: usize = 2200;
-const COUNTERS: [&str; 5] = ["files", "stored bytes", "written bytes", "held bytes", "tasks"];
+const COUNTERS: [&str; 6] = ["files", "stored bytes", "written bytes", "held bytes", "tasks", "subscribers"];
 const SCHEMA: [&str; 5] = [
     "CREATE TABLE queue (id BIGINT PRIMARY KEY, state BIGINT)",
     "CREATE INDEX ON queue (state)",
@@ -84,6 +84,7 @@ fn live(world: &'static World, cluster: &mut Cluster, day: i64) -> [usize; COUNT
         cluster.store.written_bytes.swap(0, Relaxed),
         ProcessBudget::global().held_bytes(),
         cluster.scheduler.tasks(),
+        cluster.member_subscribers(),
     ];
     world.trace("ageing", format_args!("day {day}: {usage:?}"));
     usage

@@ -36,6 +36,7 @@ use self::pools::Pools;
 use self::resolver::Resolver;
 use crate::member::{Event, Health, Member, Membership, Role};
 use crate::release;
+use crate::subscribers::Subscribers;
 use crate::swim::{Claim, Config, Effect, Packet, Refusal, Swim, Update};
 
 /// The pause after a socket error.
@@ -61,7 +62,7 @@ pub struct Gossip {
 #[derive(Debug)]
 struct State {
     swim: Swim,
-    subscribers: Vec<mpsc::UnboundedSender<Event>>,
+    subscribers: Subscribers,
     resolver: Resolver,
     /// Encrypts and decrypts packets, if the cluster has a key.
     sealing: Option<(Sealer, Opener)>,
@@ -86,7 +87,7 @@ impl Gossip {
         });
         let state = State {
             swim: Swim::new(Config::default(), own, clock.instant(), seed),
-            subscribers: Vec::new(),
+            subscribers: Subscribers::default(),
             resolver: Resolver::default(),
             sealing,
             garbage: 0,
@@ -336,7 +337,7 @@ impl Gossip {
                 }
                 Effect::Tell(event) => {
                     log_event(&event, state.swim.own().roles.contains(&Role::Master));
-                    state.subscribers.retain(|subscriber| subscriber.send(event.clone()).is_ok());
+                    state.subscribers.tell(&event);
                 }
                 Effect::KeepOut(member) => {
                     let Member { id, address, version, .. } = &*member;
@@ -469,9 +470,7 @@ impl Membership for Gossip {
     }
 
     fn subscribe(&self) -> (Vec<(Member, Health)>, mpsc::UnboundedReceiver<Event>) {
-        let (sender, receiver) = mpsc::unbounded_channel();
         let mut state = lock(&self.state);
-        state.subscribers.push(sender);
-        (state.members(), receiver)
+        (state.members(), state.subscribers.add())
     }
 }

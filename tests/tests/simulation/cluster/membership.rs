@@ -4,14 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
-use rainstorm_membership::{Event, Health, Member, Membership, NodeId};
+use rainstorm_membership::{Event, Health, Member, Membership, NodeId, Subscribers};
 use rainstorm_proto::membership::MemberStatus;
-use tokio::sync::mpsc::{self, UnboundedReceiver, UnboundedSender};
+use tokio::sync::mpsc::UnboundedReceiver;
 
 #[derive(Debug, Default)]
 pub(super) struct Members {
     active: Mutex<BTreeMap<NodeId, (Member, Health)>>,
-    subscribers: Mutex<Vec<UnboundedSender<Event>>>,
+    subscribers: Mutex<Subscribers>,
 }
 
 impl Members {
@@ -27,7 +27,11 @@ impl Members {
             Event::Unreachable(id) => active.get_mut(id).expect("a member").1 = Health::Unreachable,
             Event::Reachable(id) => active.get_mut(id).expect("a member").1 = Health::Alive,
         }
-        lock(&self.subscribers).retain(|subscriber| subscriber.send(event.clone()).is_ok());
+        lock(&self.subscribers).tell(event);
+    }
+
+    pub(super) fn subscribers(&self) -> usize {
+        lock(&self.subscribers).count()
     }
 
     pub(super) fn set_leading_term(&self, id: &NodeId, term: u64) {
@@ -66,8 +70,7 @@ impl Membership for Members {
     }
 
     fn subscribe(&self) -> (Vec<(Member, Health)>, UnboundedReceiver<Event>) {
-        let (subscriber, events) = mpsc::unbounded_channel();
-        lock(&self.subscribers).push(subscriber);
+        let events = lock(&self.subscribers).add();
         (self.members(), events)
     }
 }

@@ -126,6 +126,11 @@ impl Cluster {
         self.scheduler.run_for(self.world.duration(milliseconds));
     }
 
+    /// Returns the number of channels that are kept for the events of the membership.
+    pub(crate) fn member_subscribers(&self) -> usize {
+        self.members.subscribers()
+    }
+
     /// Injects a fault, and returns once a leader and all workers are members again.
     pub(crate) fn inject(&mut self, fault: Fault) {
         self.world.trace("fault", format_args!("{fault:?}"));
