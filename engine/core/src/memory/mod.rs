@@ -81,7 +81,7 @@ impl Reservation {
     /// Like [`grow`](Self::grow), but leaves an eighth of each limit free for other tasks.
     ///
     /// # Errors
-    /// `Memory` if there is no room. The reservation is then unchanged.
+    /// `Memory` or `ProcessMemory` if there is no room. The reservation is then unchanged.
     #[doc(hidden)]
     pub fn grow_if_spare(&mut self, bytes: usize) -> Result<()> {
         self.budget.check_spare(self.holding.0, bytes, 8)?;
@@ -151,14 +151,23 @@ impl MemoryBudget {
     /// more.
     #[doc(hidden)]
     pub fn check_spare(&self, operator: &str, bytes: usize, divisor: usize) -> Result<()> {
-        let process = self.process.iter().map(|it| (it.held_bytes(), it.limit_bytes()));
-        let mut scopes = process.chain([(self.held_bytes(), self.spill_limit_bytes)]);
-        match scopes.find(|(held, limit)| held + bytes > limit - limit / divisor) {
-            Some((held_bytes, budget_bytes)) => {
-                Err(Error::Memory { operator: operator.to_owned(), held_bytes, budget_bytes })
-            }
-            None => Ok(()),
+        let is_full = |held: usize, limit: usize| held + bytes > limit - limit / divisor;
+        let held_bytes = self.held_bytes();
+        if let Some(process) = &self.process
+            && is_full(process.held_bytes(), process.limit_bytes())
+        {
+            return Err(Error::ProcessMemory {
+                operator: operator.to_owned(),
+                held_bytes,
+                other_jobs_bytes: process.held_bytes().saturating_sub(held_bytes),
+                limit_bytes: process.limit_bytes(),
+            });
         }
+        if is_full(held_bytes, self.spill_limit_bytes) {
+            let budget_bytes = self.spill_limit_bytes;
+            return Err(Error::Memory { operator: operator.to_owned(), held_bytes, budget_bytes });
+        }
+        Ok(())
     }
 
     /// Returns the disk that the job spills to; `None` if spilling is off.

@@ -131,7 +131,7 @@ impl Spilling {
     fn snapshot_resident(&mut self, writer: &StateWriter) -> Result<StateWriter> {
         let mut attempt = writer.beside(true)?;
         match self.resident.snapshot(&mut attempt) {
-            Err(Error::Memory { .. }) => drop(attempt),
+            Err(Error::Memory { .. } | Error::ProcessMemory { .. }) => drop(attempt),
             result => return result.map(|()| attempt),
         }
         let mut passed = self.progress.watermark;
