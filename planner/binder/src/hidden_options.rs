@@ -7,7 +7,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_catalog::{
-    Attributes, Catalog, Constraints, Relation, SinkTarget, TableDefinition, TableKind, ViewDetails,
+    Attributes, Catalog, Constraints, ObjectRecord, SinkTarget, TableDefinition, TableKind,
+    ViewDetails,
 };
 use rainstorm_core::wording::identifier_sql;
 use rainstorm_parser::parse::type_from_text;
@@ -75,12 +76,9 @@ impl Hidden {
             return Ok(TableKind::Sink { view, target });
         }
         let kinds = [
-            self.take("source")?.map(TableKind::Source),
             self.take("mirror")?.map(TableKind::Mirror),
             self.take("catalog")?.map(TableKind::Catalog),
             self.take("output of")?.map(TableKind::ViewOutput),
-            self.take("sequence")?.map(TableKind::Sequence),
-            self.take("enum")?.map(TableKind::Enum),
         ];
         Ok(kinds.into_iter().flatten().next().unwrap_or_default())
     }
@@ -162,21 +160,53 @@ pub fn encode(table: &TableDefinition) -> TableDefinition {
         hidden.write("external tables", &view.external_tables);
     }
     match &table.kind {
-        TableKind::Plain | TableKind::Materialized(_) | TableKind::SinkOutput => {}
+        TableKind::Plain
+        | TableKind::Materialized(_)
+        | TableKind::SinkOutput
+        | TableKind::SequenceState => {}
         TableKind::Sink { target, .. } => {
             let mut target = json!(target);
             target.as_object_mut().map(|fields| fields.remove("input"));
             hidden.put("sink", &target);
         }
-        TableKind::Source(source) => hidden.put("source", source),
         TableKind::Mirror(mirror) => hidden.put("mirror", mirror),
         TableKind::Catalog(tables) => hidden.put("catalog", tables),
         TableKind::ViewOutput(view) => hidden.put("output of", view),
-        TableKind::Sequence(sequence) => hidden.put("sequence", sequence),
-        TableKind::Enum(labels) => hidden.put("enum", labels),
     }
     let (attributes, kind) = (Attributes::default(), TableKind::Plain);
     TableDefinition { options: hidden.0, attributes, kind, ..table.clone() }
+}
+
+/// Returns the table that is stored for an object, with any record as a hidden option.
+pub fn with_record(table: &TableDefinition, record: Option<&ObjectRecord>) -> TableDefinition {
+    let mut hidden = Hidden(table.options.clone());
+    match record {
+        Some(ObjectRecord::Source(source)) => hidden.put("source", source),
+        Some(ObjectRecord::Sequence(sequence)) => hidden.put("sequence", sequence),
+        Some(ObjectRecord::Enum(labels)) => hidden.put("enum", labels),
+        None => {}
+    }
+    TableDefinition { options: hidden.0, ..table.clone() }
+}
+
+/// Returns the record that [`with_record`] has put among the options of a table, if there is one.
+///
+/// # Errors
+/// If it cannot be read, or if there are other hidden options beside it.
+pub fn record_in<'a>(
+    options: impl IntoIterator<Item = (&'a String, &'a String)>,
+) -> Result<Option<ObjectRecord>, String> {
+    let options = options.into_iter().filter(|(key, _)| is_hidden(key));
+    let mut hidden = Hidden(options.map(|(key, value)| (key.clone(), value.clone())).collect());
+    let records = [
+        hidden.take("source")?.map(ObjectRecord::Source),
+        hidden.take("sequence")?.map(ObjectRecord::Sequence),
+        hidden.take("enum")?.map(ObjectRecord::Enum),
+    ];
+    match (records.into_iter().flatten().next(), hidden.0.keys().next()) {
+        (Some(_), Some(key)) => Err(unreadable("an attribute", key)),
+        (record, _) => Ok(record),
+    }
 }
 
 /// Like [`encode`], and also makes the constraints hidden options.
@@ -204,6 +234,6 @@ pub fn mark_sink_output(definitions: &mut Catalog) {
     let outputs: Vec<_> = found.filter(|table| table.managed().is_none()).cloned().collect();
     for output in outputs {
         let output = TableDefinition { kind: TableKind::SinkOutput, ..(*output).clone() };
-        definitions.put_relation(Relation::Table(Arc::new(output)));
+        definitions.put_table(output);
     }
 }

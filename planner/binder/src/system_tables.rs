@@ -99,7 +99,7 @@ pub fn system_tables() -> &'static Catalog {
             OF_SESSION.map(|(name, columns)| table(name, columns, "values", ("rows", "")));
         let mut tables = Catalog::default();
         for table in of_cluster.into_iter().chain(of_session) {
-            tables.put_relation(Relation::Table(Arc::new(table)));
+            tables.put_table(table);
         }
         tables
     });

@@ -6,7 +6,7 @@
 //! Each module depends only on those listed after it:
 //!
 //! - `objects`: the [`Catalog`], which holds definitions by name, with their ids and grants
-//! - `definition`: tables, views, sinks, sources and functions, and their SQL
+//! - `definition`: tables, views, sinks, sources, sequences, enums and functions, and their SQL
 //! - [`syntax`]: what definitions need of syntax trees
 //! - `names`: the names of schemas
 #![doc(hidden)]
@@ -19,13 +19,14 @@ pub mod syntax;
 
 pub use self::definition::{
     AddedColumn, Attributes, CATALOG_NAME, CATALOG_TABLE, CatalogTable, Column, ColumnDeclaration,
-    ColumnKind, Constraints, Declarations, Deferral, Draft, DroppedTable, ExternalCatalog,
-    ExternalTables, ForeignKey, FunctionDefinition, GenerationId, Identity, Index,
+    ColumnKind, Constraints, Declarations, Deferral, Draft, DroppedTable, EnumDefinition,
+    ExternalCatalog, ExternalTables, ForeignKey, FunctionDefinition, GenerationId, Identity, Index,
     IndexDeclaration, IndexOrder, KeyValue, Layout, Materialization, MaterializedView, Metadata,
-    Mirror, NewNames, NextLayout, Obstacles, OnError, PinnedColumns, ROW_ID, ReferentialAction,
-    Relation, RelationKind, RenamedInput, Sequence, SequenceOptions, SharedSource, SinkTarget,
-    StoredColumn, TableDefinition, TableKind, TargetInstance, Uniqueness, ViewDefinition,
-    ViewDetails, Waiting, convert_for_target, default_clauses, has_upserts, lines_sink_of,
+    Mirror, NewNames, NextLayout, ObjectRecord, Obstacles, OnError, PinnedColumns, ROW_ID,
+    ReferentialAction, Relation, RelationKind, RenamedInput, Sequence, SequenceDefinition,
+    SequenceOptions, SharedSource, Sink, SinkTarget, SourceDefinition, StoredColumn, StoredForm,
+    TableDefinition, TableKind, TargetInstance, Uniqueness, ViewDefinition, ViewDetails,
+    ViewErrors, Waiting, convert_for_target, default_clauses, has_upserts, lines_sink_of,
     metadata_sql, rename_columns_in, sink_of, stored_sink_of, text_sql, undeclared,
 };
 pub use self::names::{

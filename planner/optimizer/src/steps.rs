@@ -356,7 +356,7 @@ impl CreatedTable {
     /// Returns `false`, and changes nothing, if its name has come to mean other data.
     pub fn undo(&self, catalog: &mut Catalog) -> bool {
         let TableDefinition { name, connector, options, .. } = &*self.table;
-        let Some(Relation::Table(now)) = catalog.relation(name) else { return false };
+        let Some(now) = catalog.relation(name).and_then(Relation::table) else { return false };
         let is_same = (&now.name, &now.connector, now.options.get("path"))
             == (name, connector, options.get("path"));
         match &self.replaced {

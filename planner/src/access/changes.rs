@@ -4,7 +4,7 @@
 
 use rainstorm_binder::context::Session;
 use rainstorm_binder::resolve::is_built_in;
-use rainstorm_catalog::{Catalog, Change, Grants, Namespace, Privilege, Relation, TableDefinition};
+use rainstorm_catalog::{Catalog, Change, Grants, Namespace, Privilege, Relation, StoredForm};
 use rainstorm_parser::error::SqlError;
 use rainstorm_parser::parse::parse_script;
 use rainstorm_parser::syntax::{
@@ -57,15 +57,17 @@ impl Rights<'_> {
     /// Checks what a statement has added to an object: the table in the OWNED BY of a sequence, and the sequences
     /// in the defaults of a table. Whoever may insert into that table can then take their values.
     fn check_references(self, before: &Catalog, after: &Catalog, name: &str) -> Checked {
-        let Some(table) = after.exact_table(name) else { return Ok(()) };
-        let earlier = before.exact_table(name);
-        let owned_by = |table: &TableDefinition| table.as_sequence()?.owned_by.clone();
-        if let Some((owner, _)) = owned_by(table)
-            && owned_by(table) != earlier.and_then(|earlier| owned_by(earlier))
+        let owned_by = |catalog: &Catalog| {
+            catalog.exact_relation(name)?.as_sequence()?.sequence.owned_by.clone()
+        };
+        if let Some((owner, _)) = owned_by(after)
+            && owned_by(after) != owned_by(before)
             && self.session.table(&owner).is_some_and(|owner| !owner.temporary)
         {
             self.check_owner(Namespace::Relation, &owner)?;
         }
+        let Some(table) = after.exact_table(name) else { return Ok(()) };
+        let earlier = before.exact_table(name);
         let earlier =
             earlier.iter().flat_map(|table| table.attributes.declarations.default_sequences());
         let earlier: Vec<_> = earlier.collect();
@@ -109,8 +111,9 @@ pub(super) fn stored(
     let sql = relation.map(Relation::to_sql).or_else(|| Some(catalog.function(name)?.to_sql()));
     // The last statement shows that the text leaves no string or comment open.
     let parsed = parse_script(&format!("{};\nRESET", sql.unwrap_or_default())).unwrap_or_default();
-    let is_faithful = |statement: &Statement| match (statement, relation) {
-        (Statement::CreateTable(create), Some(Relation::Table(table))) => {
+    let form = relation.map(Relation::stored_form);
+    let is_faithful = |statement: &Statement| match (statement, &form) {
+        (Statement::CreateTable(create), Some(StoredForm::Table(table, _))) => {
             let options = create.options.iter().filter(|it| !it.is_constraint());
             let options = options.map(|it| (it.key.as_str(), &it.value));
             let defaults = table.constraints.defaults.clone();
@@ -127,7 +130,9 @@ pub(super) fn stored(
                 && create.like.is_none()
                 && check_columns(&create.columns, create.watermark.as_ref()).is_ok()
         }
-        (Statement::CreateView(view), Some(Relation::View(own))) => view.query_sql == own.query_sql,
+        (Statement::CreateView(view), Some(StoredForm::View(own))) => {
+            view.query_sql == own.query_sql
+        }
         (Statement::CreateFunction(function), None) => check_tables(&function.body).is_ok(),
         _ => false,
     };

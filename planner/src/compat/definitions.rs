@@ -265,9 +265,12 @@ pub enum Relation {
 
 impl From<&typed::Relation> for Relation {
     fn from(relation: &typed::Relation) -> Self {
-        match relation {
-            typed::Relation::Table(table) => Self::Table(Arc::new((&**table).into())),
-            typed::Relation::View(view) => Self::View(Arc::clone(view)),
+        match relation.stored_form() {
+            typed::StoredForm::Table(table, record) => {
+                let table = hidden_options::with_record(&table, record.as_ref());
+                Self::Table(Arc::new((&table).into()))
+            }
+            typed::StoredForm::View(view) => Self::View(view),
         }
     }
 }
@@ -275,7 +278,12 @@ impl From<&typed::Relation> for Relation {
 impl From<&Relation> for typed::Relation {
     fn from(relation: &Relation) -> Self {
         match relation {
-            Relation::Table(table) => Self::Table(Arc::new(table.typed())),
+            Relation::Table(table) => match hidden_options::record_in(&table.options) {
+                Ok(Some(record)) => {
+                    record.into_relation(table.name.clone(), table.temporary, table.comment.clone())
+                }
+                _ => Arc::new(table.typed()).into(),
+            },
             Relation::View(view) => Self::View(Arc::clone(view)),
         }
     }

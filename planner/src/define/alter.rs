@@ -57,7 +57,7 @@ impl Definer<'_> {
         span: Span,
     ) -> Result<(), SqlErrors> {
         let mut after = session.clone();
-        layer(&mut after, table.temporary).put_relation(Relation::Table(Arc::clone(table)));
+        layer(&mut after, table.temporary).put_table(Arc::clone(table));
         self.check_views([session, &after], &[&table.name], span)?;
         self.check_names_in_views([session, &after], &table.name, span)?;
         *session = after;
@@ -122,7 +122,7 @@ impl Definer<'_> {
             _ => return Err(unplanned().into()),
         }
         let mut own = self.session_for(session, table);
-        own.temporary.put_relation(Relation::Table(Arc::new(base)));
+        own.temporary.put_table(base);
         let altered = self.define_table(self.context(&own), &create)?;
         check_reads_log(&altered, table, span)?;
         Ok(altered)

@@ -13,7 +13,7 @@ use super::{is_own, layer};
 /// Sets or removes the comment of a relation of the session, or of one of its columns.
 pub(crate) fn set_comment(
     session: &mut Session,
-    mut relation: Relation,
+    relation: Relation,
     column: Option<&Ident>,
     text: Option<String>,
 ) -> Result<(), SqlError> {
@@ -23,9 +23,13 @@ pub(crate) fn set_comment(
         return Err(SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message));
     }
     let is_temporary = session.temporary.relation(&name).is_some();
+    // A sink has the comments of its view.
+    let mut relation = relation.table().cloned().map_or(relation, Relation::Table);
     let comment = match (&mut relation, column) {
         (Relation::Table(table), None) => &mut Arc::make_mut(table).comment,
         (Relation::View(view), None) => &mut Arc::make_mut(view).comment,
+        (Relation::Sequence(sequence), None) => &mut Arc::make_mut(sequence).comment,
+        (Relation::Enum(of), None) => &mut Arc::make_mut(of).comment,
         (Relation::Table(table), Some(Ident { value, span, .. })) => {
             let columns = &mut Arc::make_mut(table).columns;
             let similar = || columns.iter().position(|it| it.name.eq_ignore_ascii_case(value));
@@ -36,14 +40,14 @@ pub(crate) fn set_comment(
             };
             &mut columns[index].comment
         }
-        (Relation::View(_), Some(column)) => {
-            return Err(unsupported(
-                column.span,
-                "a comment on a column of a view is not supported",
-            ));
+        (other, column) => {
+            let part = if column.is_some() { "a column of " } else { "" };
+            let message = format!("a comment on {part}a {} is not supported", other.kind().name());
+            return Err(unsupported(column.map_or(Span::empty(), |column| column.span), message));
         }
     };
     *comment = text;
+    let relation = relation.table().cloned().map_or(relation, Relation::from);
     layer(session, is_temporary).replace_relation(&name, relation);
     Ok(())
 }

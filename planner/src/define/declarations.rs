@@ -49,7 +49,7 @@ pub(super) fn set_types(
         }
         let found = match parse_name(&option.value).and_then(|parts| session.named_relation(&parts))
         {
-            Some(Relation::Table(found)) if found.enum_labels().is_some() => found.name.clone(),
+            Some(Relation::Enum(found)) => found.name.clone(),
             _ => {
                 let message = format!("unknown type '{}'", option.value);
                 return Err(SqlError::at(SqlErrorCode::UnknownObject, option.value_span, message));
@@ -205,7 +205,7 @@ fn foreign_key(
     let (mut key, written) = (clause.key, clause.table.join("."));
     let full = SearchPath::of(session, session.client.user_schema()).full_name(&clause.table);
     let is_seen = |other: &&std::sync::Arc<TableDefinition>| {
-        !other.is_unlisted()
+        !other.holds_catalog()
             && rainstorm_binder::privileges::is_visible(
                 rainstorm_catalog::Namespace::Relation,
                 &other.name,

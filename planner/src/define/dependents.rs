@@ -53,13 +53,15 @@ impl Definer<'_> {
         let shared = Session { temporary: Catalog::default(), ..session.clone() };
         let materialized = object.materialized_views(&session.catalog);
         let depends = |relation: &&Relation| match relation {
-            Relation::Table(table) => materialized.iter().any(|it| Arc::ptr_eq(&it.table, table)),
             Relation::View(view) => {
                 let recording = shared.recording();
                 // A view that no longer binds has still looked up some names.
                 let _ = query::view_schema(self.context(&recording), view, Span::empty());
                 object.is_in(&recording.catalog.inherited_in_use())
             }
+            other => other.table().is_some_and(|table| {
+                materialized.iter().any(|view| Arc::ptr_eq(&view.table, table))
+            }),
         };
         let (Dependency::Relation(name) | Dependency::Function(name)) = object;
         let names = possible_dependents(&[&session.catalog], name).into_iter();
@@ -81,7 +83,7 @@ impl Definer<'_> {
         let bind =
             |session: &Session, layer: &Catalog, name: &str| match layer.exact_relation(name)? {
                 Relation::View(view) => Some(query::view_schema(self.context(session), view, span)),
-                Relation::Table(_) => None,
+                _ => None,
             };
         for name in changed.iter().flat_map(|name| possible_dependents(&layers(after), name)) {
             for (earlier, later) in layers(before).into_iter().zip(layers(after)) {
@@ -201,7 +203,7 @@ fn reads_alike(before: Option<&Relation>, after: Option<&Relation>) -> bool {
     if let (Some(Relation::View(before)), Some(Relation::View(after))) = (before, after) {
         return **before == ViewDefinition { comment: before.comment.clone(), ..(**after).clone() };
     }
-    let (Some(Relation::Table(before)), Some(Relation::Table(after))) = (before, after) else {
+    let [Some(before), Some(after)] = [before, after].map(|found| found?.table()) else {
         return before == after;
     };
     let for_readers = |table: &TableDefinition| {

@@ -52,11 +52,7 @@ pub(crate) fn new_index(
 
 /// Returns the indexes of a catalog, each with its table.
 pub(crate) fn indexes_of(catalog: &Catalog) -> impl Iterator<Item = (Arc<TableDefinition>, Index)> {
-    let tables = catalog.relations().filter_map(|relation| match relation {
-        Relation::Table(table) => Some(table),
-        Relation::View(_) => None,
-    });
-    tables.flat_map(|table| {
+    catalog.tables().flat_map(|table| {
         table.attributes.indexes.clone().into_iter().map(|index| (Arc::clone(table), index))
     })
 }

@@ -210,8 +210,7 @@ fn new_record(create: &CreateView, freshness: Option<Duration>, of: &Settings) -
 /// Returns the names of the managed relations and other bounded tables whose files can be followed.
 fn followed(used: &Catalog, settings: &Settings) -> Result<Vec<String>, SqlError> {
     let mut names = Vec::new();
-    for relation in used.relations() {
-        let Relation::Table(table) = relation else { continue };
+    for table in used.tables() {
         let is_managed = settings.timeline() != TimelineUse::None
             && table.managed().is_some_and(|relation| !relation.is_log);
         let has_files = || infer::can_infer(table) && describe(table).is_ok_and(|it| it.bounded);

@@ -90,7 +90,7 @@ impl Definer<'_> {
                 table.attributes.dropped_columns.clone_from(&earlier.attributes.dropped_columns);
             }
         }
-        layer(session, create.mode.temporary).put_relation(Relation::Table(Arc::new(table)));
+        layer(session, create.mode.temporary).put_table(table);
         Ok(format!("table {} created", create.name.value))
     }
 
@@ -284,9 +284,7 @@ fn drop_from(layer: &mut Catalog, kind: ObjectKind, name: &str) -> bool {
         (ObjectKind::Function, _) => {
             return layer.remove_function(name).is_some() || layer.remove_unreadable(kind, name);
         }
-        (ObjectKind::Table, Some(relation)) => {
-            matches!(relation, Relation::Table(table) if table.kind_of_holder().is_none())
-        }
+        (ObjectKind::Table, Some(relation)) => relation.table().is_some(),
         (ObjectKind::View, Some(relation)) => matches!(relation, Relation::View(_)),
         (_, None) => return layer.remove_unreadable(kind, name),
     };

@@ -4,12 +4,13 @@ use std::sync::Arc;
 
 use rainstorm_binder::context::Session;
 use rainstorm_catalog::{
-    Catalog, Mention, Namespace, Relation, RelationKind, TABLE_OPTIONS, TableDefinition,
-    ViewDefinition, full_name,
+    Catalog, MaterializedView, Mention, Namespace, Relation, SequenceDefinition, TABLE_OPTIONS,
+    TableDefinition, ViewDefinition, full_name,
 };
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use rainstorm_parser::parse::names::{Place, renamed_text};
 use rainstorm_parser::parse::parse_script_in;
+use rainstorm_parser::settings::Settings;
 use rainstorm_parser::syntax::{CreateMode, Statement};
 use sqlparser::ast::{Ident, Query};
 use sqlparser::tokenizer::Span;
@@ -65,26 +66,21 @@ impl Renaming {
         let is_renamed =
             relation.name() == self.from && relation.is_temporary() == self.is_temporary;
         let name = if is_renamed { self.to.clone() } else { relation.name().to_owned() };
-        let mut table = match relation.kind() {
-            RelationKind::View(view) => {
+        let mut table = match (relation, relation.table()) {
+            (Relation::View(view), _) => {
                 return Ok(Relation::View(Arc::new(ViewDefinition { name, ..self.view(view)? })));
             }
-            RelationKind::MaterializedView(view) if view.record.relations.contains(&self.from) => {
-                let rewrite = |sql: &str| {
-                    self.text(
-                        sql,
-                        rainstorm_parser::settings::Settings::is_postgres_view(
-                            &view.record.settings,
-                        ),
-                        false,
-                    )
-                };
-                Arc::unwrap_or_clone(
-                    view.with_renamed_input((&self.from, &self.to), rewrite)?.table,
-                )
+            (Relation::Sequence(own), _) => {
+                let mut own = SequenceDefinition { name, ..(**own).clone() };
+                if let Some((owner, _)) = &mut own.sequence.owned_by
+                    && self.is_meant(owner, own.temporary)
+                {
+                    owner.clone_from(&self.to);
+                }
+                return Ok(Relation::Sequence(Arc::new(own)));
             }
-            RelationKind::MaterializedView(view) => Arc::unwrap_or_clone(view.table),
-            RelationKind::Table(table) => TableDefinition::clone(table),
+            (_, Some(table)) => self.with_input_renamed(table)?,
+            (other, None) => return Ok(other.with_name(name)),
         };
         for key in TABLE_OPTIONS {
             if let Some(target) =
@@ -97,19 +93,27 @@ impl Renaming {
             table.pin_defaults();
         }
         self.apply_to_declarations(&mut table);
-        Ok(Relation::Table(Arc::new(TableDefinition { name, ..table })))
+        Ok(Arc::new(TableDefinition { name, ..table }).into())
     }
 
-    /// Changes the foreign keys, the enum columns and the defaults of a table, and the owner of a sequence.
+    /// Changes the query of a materialized view or a sink. Any other table is returned as it is.
+    fn with_input_renamed(
+        &self,
+        table: &Arc<TableDefinition>,
+    ) -> Result<TableDefinition, SqlErrors> {
+        let view = MaterializedView::of(table);
+        let Some(view) = view.filter(|view| view.record.relations.contains(&self.from)) else {
+            return Ok(TableDefinition::clone(table));
+        };
+        let is_postgres = Settings::is_postgres_view(&view.record.settings);
+        let rewrite = |sql: &str| self.text(sql, is_postgres, false);
+        Ok(Arc::unwrap_or_clone(view.with_renamed_input((&self.from, &self.to), rewrite)?.table))
+    }
+
+    /// Changes the foreign keys, the enum columns and the defaults of a table.
     fn apply_to_declarations(&self, table: &mut TableDefinition) {
         let is_temporary = table.temporary;
-        let owner = match &mut table.kind {
-            rainstorm_catalog::TableKind::Sequence(sequence) => {
-                sequence.owned_by.as_mut().map(|(owner, _)| owner)
-            }
-            _ => None,
-        };
-        let names = table.attributes.declarations.mentioned_mut().chain(owner);
+        let names = table.attributes.declarations.mentioned_mut();
         names
             .filter(|name| self.is_meant(name, is_temporary))
             .for_each(|name| name.clone_from(&self.to));
@@ -150,8 +154,7 @@ impl Renaming {
             view.is_materialized_view()
                 && view.attributes.declarations.mentioned().any(|name| *name == self.from)
         };
-        let is_type =
-            self.before.table(&self.from).is_some_and(|table| table.enum_labels().is_some());
+        let is_type = matches!(self.before.relation(&self.from), Some(Relation::Enum(_)));
         let views =
             if is_type { catalog.views_using(Namespace::Relation, &self.from) } else { Vec::new() };
         let user = views

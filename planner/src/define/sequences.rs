@@ -1,10 +1,7 @@
-//! Gives a sequence its options, and defines the tables that hold sequences and enum types.
+//! Gives a sequence its options.
 
-use arrow::datatypes::DataType;
 use rainstorm_base::ids::unique_id;
-use rainstorm_catalog::{
-    Column, Sequence, SequenceOptions, TableDefinition, TableKind, undeclared,
-};
+use rainstorm_catalog::{Sequence, SequenceOptions};
 use rainstorm_parser::error::{SqlError, SqlErrorCode};
 use rainstorm_parser::syntax::{Given, SequenceClauses};
 use sqlparser::tokenizer::Span;
@@ -80,27 +77,4 @@ pub(crate) fn configure(
         sequence.file = new_file();
     }
     Ok(())
-}
-
-/// Returns the table that holds a sequence or an enum type.
-pub(crate) fn holder(name: &str, kind: TableKind, temporary: bool) -> TableDefinition {
-    let columns = match kind {
-        TableKind::Sequence(_) => &[
-            ("last_value", DataType::Int64),
-            ("log_cnt", DataType::Int64),
-            ("is_called", DataType::Boolean),
-        ][..],
-        _ => &[("label", DataType::Utf8View)],
-    };
-    let columns: Vec<Column> =
-        columns.iter().map(|(name, of)| undeclared(name, of.clone())).collect();
-    TableDefinition {
-        name: name.to_owned(),
-        columns,
-        connector: "values".to_owned(),
-        options: [("rows".to_owned(), String::new())].into(),
-        temporary,
-        kind,
-        ..TableDefinition::default()
-    }
 }

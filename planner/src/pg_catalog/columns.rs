@@ -34,8 +34,8 @@ impl Objects {
         context: QueryContext<'_>,
     ) -> Vec<Attribute<'a>> {
         match &object.relation {
-            Relation::Table(_) => self.columns_of_table(object),
             Relation::View(view) => self.columns_of_view(view, context),
+            _ => self.columns_of_table(object),
         }
     }
 

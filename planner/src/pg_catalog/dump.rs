@@ -23,6 +23,7 @@ impl Snapshot {
                 table.visible_columns().iter().map(|column| column.name.as_str()).collect()
             }
             Relation::View(view) => view.columns.iter().map(String::as_str).collect(),
+            _ => Vec::new(),
         };
         let query = if names.is_empty() { query } else { spelling::view_query(&query, &names) };
         // The program removes the last character.
@@ -42,17 +43,17 @@ impl Snapshot {
                 .map(|table| table.name.as_str())
                 .collect()
         };
-        let unlisted = self
-            .session
-            .catalog
-            .tables()
-            .filter(|table| table.is_unlisted() && table.kind_of_holder().is_none());
-        let unlisted = unlisted
-            .filter(|table| self.holder.sees(rainstorm_catalog::Namespace::Relation, &table.name));
+        let is_left_out = |relation: &&Relation| match relation {
+            Relation::Table(table) => table.holds_catalog(),
+            other => matches!(other, Relation::Source(_) | Relation::Sink(_)),
+        };
+        let unlisted = self.session.catalog.relations().filter(is_left_out).map(Relation::name);
+        let unlisted =
+            unlisted.filter(|name| self.holder.sees(rainstorm_catalog::Namespace::Relation, name));
         let warnings = [
             lacking("the connectors and options of", tables(|table| !is_writable(table))),
             lacking("the watermarks and computed columns of", tables(|table| table.expressions().next().is_some())),
-            lacking("the sources, sinks and catalogs", unlisted.map(|table| table.name.as_str()).collect()),
+            lacking("the sources, sinks and catalogs", unlisted.collect()),
             lacking("the functions", self.session.functions().map(|function| function.name.as_str()).collect()),
             (!self.session.settings.is_in_transaction()).then(|| {
                 "the tables are dumped at different times, because only the dialect postgres has transactions".to_owned()

@@ -11,6 +11,7 @@ use rainstorm_catalog::{
     Catalog, DATABASE, ForeignKey, Namespace, PUBLIC, Relation, Sequence, TableDefinition,
     Uniqueness,
 };
+use rainstorm_parser::pg_schema::SequenceFile;
 use rainstorm_parser::pg_schema::names::{hashed_oid, parse_name, quote};
 use rainstorm_parser::pg_schema::tables::{INFORMATION_SCHEMA, PG_CATALOG, TABLES};
 
@@ -48,6 +49,8 @@ pub(super) struct Object {
     pub(super) name: String,
     pub(super) class: Class,
     pub(super) relation: Relation,
+    /// What a query reads under its name, unless it is a view or a type.
+    table: Option<Arc<TableDefinition>>,
     pub(super) owner: String,
     pub(super) indexes: Vec<Index>,
     pub(super) constraints: Vec<Constraint>,
@@ -160,6 +163,10 @@ impl Objects {
             name: name.to_owned(),
             class,
             relation: relation.clone(),
+            table: match relation {
+                Relation::Sequence(sequence) => Some(Arc::new(sequence.state_table())),
+                other => other.table().cloned(),
+            },
             owner: owner.to_owned(),
             indexes: Vec::new(),
             constraints: Vec::new(),
@@ -218,11 +225,11 @@ impl Objects {
             self.all[position].sequences.push(NamedSequence { oid, name, column, definition });
         }
         let object = &mut self.all[position];
-        object.sequences.extend(table.as_sequence().map(|own| NamedSequence {
+        object.sequences.extend(object.relation.as_sequence().map(|own| NamedSequence {
             oid: object.oid,
             name: object.name.clone(),
             column: None,
-            definition: own.clone(),
+            definition: own.sequence.clone(),
         }));
     }
 
@@ -299,7 +306,15 @@ impl Objects {
 
 impl Object {
     pub(super) fn table(&self) -> Option<&Arc<TableDefinition>> {
-        if let Relation::Table(table) = &self.relation { Some(table) } else { None }
+        self.table.as_ref()
+    }
+
+    /// Describes one of its [`sequences`](Self::sequences).
+    pub(super) fn file_of(&self, own: &NamedSequence) -> Option<SequenceFile> {
+        match &self.relation {
+            Relation::Sequence(sequence) => Some(SequenceFile::of_named(sequence)),
+            other => Some(SequenceFile::of(other.table()?, &own.definition)),
+        }
     }
 
     pub(super) fn is_system(&self) -> bool {
@@ -326,13 +341,13 @@ impl Object {
 }
 
 fn class_of(relation: &Relation) -> Option<Class> {
-    let Relation::Table(table) = relation else { return Some(Class::View) };
-    Some(match () {
-        () if table.as_sequence().is_some() => Class::Sequence,
-        () if table.enum_labels().is_some() => Class::Enum,
-        () if table.is_unlisted() => return None,
-        () if table.is_materialized_view() => Class::MaterializedView,
-        () => Class::Table,
+    Some(match relation {
+        Relation::Sequence(_) => Class::Sequence,
+        Relation::Enum(_) => Class::Enum,
+        Relation::View(_) => Class::View,
+        Relation::Table(table) if table.is_materialized_view() => Class::MaterializedView,
+        other if other.is_listed() => Class::Table,
+        _ => return None,
     })
 }
 

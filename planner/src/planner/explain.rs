@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use rainstorm_binder::infer::{FileColumns, file_table};
 use rainstorm_binder::resolve::resolve_query;
-use rainstorm_catalog::{MaterializedView, Relation};
+use rainstorm_catalog::{MaterializedView, StoredForm};
 use rainstorm_core::connector::stored_columns::shown_name;
 use rainstorm_core::delta_join::DeltaJoin;
 use rainstorm_optimizer::query;
@@ -30,14 +30,14 @@ impl ScriptPlanner<'_> {
             self.push(Step::Rows(show::describe_table(&table, &[])));
             return Ok(());
         }
-        let rows = match self.relation(name)? {
-            Relation::Table(table) => {
+        let rows = match &self.relation(name)?.stored_form() {
+            StoredForm::Table(table, _) => {
                 let view = MaterializedView::of(table);
                 let frozen =
                     view.and_then(|view| self.definer(false).frozen_columns(&self.session, &view));
                 show::describe_table(table, &frozen.unwrap_or_default())
             }
-            Relation::View(view) => {
+            StoredForm::View(view) => {
                 let schema = query::view_schema(self.context(), view, name.span)?;
                 show::describe_schema(&schema)
             }

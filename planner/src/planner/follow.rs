@@ -145,7 +145,7 @@ impl ScriptPlanner<'_> {
             let held = &mut Arc::make_mut(&mut table).attributes.obstacles.broken;
             held.extend(builds.clone());
             held.retain(|build, _| newest.contains(build));
-            stored.put_relation(Relation::Table(table));
+            stored.put_table(table);
         }
         Followed { catalog: stored, builds, broken }
     }
@@ -167,7 +167,7 @@ impl ScriptPlanner<'_> {
                 mirror.selection.rename_column(&from, to);
                 table.set_mirror(&mirror);
                 table.rename_columns(&NewNames::from([(from, name.to)]));
-                session.catalog.put_relation(Relation::Table(Arc::new(table.clone())));
+                session.catalog.put_table(table.clone());
             }
             Ok::<_, SqlError>(())
         };
@@ -292,8 +292,8 @@ impl ScriptPlanner<'_> {
         let can_sinks_follow =
             view.table.columns.iter().zip(&rebuilt.table.columns).all(keeps_values);
         let readers = stored.views_using(Namespace::Relation, &view.table.name);
-        stored.put_relation(Relation::Table(next.table));
-        served.catalog.put_relation(Relation::Table(rebuilt.table));
+        stored.put_table(next.table);
+        served.catalog.put_table(rebuilt.table);
         for reader in readers {
             if !reader.table.is_sink() {
                 self.rebuild(&reader, false, served, stored)?;

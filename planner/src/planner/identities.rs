@@ -74,7 +74,7 @@ impl ScriptPlanner<'_> {
                 }
             }
             if table != **old {
-                self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
+                self.session.catalog.put_table(table);
             }
         }
     }

@@ -195,6 +195,7 @@ impl ScriptPlanner<'_> {
             }
             Relation::Table(table) => format!("a table with connector '{}'", table.connector),
             Relation::View(_) => "a view that is not materialized".to_owned(),
+            other => format!("a {}", other.kind().name()),
         };
         let message = format!("an index on '{}', {what}, is not supported", relation.name());
         let help = "only tables without a connector and materialized views have indexes";

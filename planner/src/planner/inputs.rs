@@ -160,7 +160,7 @@ impl ScriptPlanner<'_> {
         let (before, mut after) = (session_of(catalog), session_of(catalog));
         let Some(old) = catalog.exact_table(&table.name) else { return (after, Vec::new()) };
         let put = |session: &mut Session, table: &TableDefinition| {
-            session.catalog.put_relation(Relation::Table(Arc::new(table.clone())));
+            session.catalog.put_table(table.clone());
         };
         put(&mut after, &table);
         let views = catalog.views_using(Namespace::Relation, &table.name).into_iter();

@@ -90,15 +90,15 @@ impl ScriptPlanner<'_> {
             let message = format!("'{}' {why}", name.value);
             SqlError::at(SqlErrorCode::InvalidStatement, name.span, message)
         };
-        let view = match self.relation(name)?.kind() {
-            RelationKind::MaterializedView(view) if view.table.kind_of_view() == kind => view,
-            _ => return Err(refused(&format!("is not a {kind}")).into()),
-        };
+        let view = Some(self.relation(name)?.kind())
+            .filter(|found| found.name() == kind)
+            .and_then(RelationKind::maintained)
+            .ok_or_else(|| refused(&format!("is not a {kind}")))?;
         if is_own && !define::is_own(&self.session, &name.value) {
             let help = "a script changes only its own definitions: use `rainstorm sql`";
             return Err(refused("belongs to the catalog").with_help(help).into());
         }
-        Ok(*view)
+        Ok(view)
     }
 
     pub(super) fn push_view_step(&mut self, view: &MaterializedView, action: ViewAction) {
@@ -116,7 +116,7 @@ impl ScriptPlanner<'_> {
     /// Lets the later statements read a build that is not served yet.
     pub(super) fn assume_served(&mut self, view: &MaterializedView, build: u64) {
         self.unbuilt.entry(view.record.id.clone()).or_insert_with(|| Arc::clone(&view.table));
-        self.session.catalog.put_relation(Relation::Table(view.serving(build).table));
+        self.session.catalog.put_table(view.serving(build).table);
     }
 
     /// Undoes what [`assume_served`](Self::assume_served) has done. Only the master serves a build.
@@ -126,7 +126,7 @@ impl ScriptPlanner<'_> {
             let Some(now) = now.filter(|now| now.view_id() == Some(&id)) else { continue };
             let mut table = Arc::unwrap_or_clone(stored);
             table.attributes.indexes.clone_from(&now.attributes.indexes);
-            self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
+            self.session.catalog.put_table(table);
         }
     }
 
@@ -296,11 +296,10 @@ impl ScriptPlanner<'_> {
         for dependent in &dependents {
             self.drop_cascading(dependent);
         }
-        let kind = view.kind();
-        if let RelationKind::MaterializedView(view) = &kind {
-            self.push_view_step(view, ViewAction::Remove);
+        if let Some(maintained) = view.kind().maintained() {
+            self.push_view_step(&maintained, ViewAction::Remove);
         }
-        self.push(Step::Done { message: format!("{} {name} dropped", kind.name()) });
+        self.push(Step::Done { message: format!("{} {name} dropped", view.kind().name()) });
     }
 
     pub(super) fn drop_with_dependents(&mut self, drop: &Drop) -> Result<(), SqlErrors> {
@@ -312,7 +311,8 @@ impl ScriptPlanner<'_> {
                 before.catalog.function(name).map(|it| Dependency::Function(&it.name))
             }
             _ if before
-                .table(name)
+                .relation(name)
+                .and_then(Relation::table)
                 .is_some_and(|it| it.is_materialized_view() || it.generation().is_some()) =>
             {
                 return Ok(define::check_views_intact(&before.catalog, &self.session.catalog)?);
@@ -340,7 +340,7 @@ impl ScriptPlanner<'_> {
 
 /// Returns the error of a DROP without CASCADE.
 pub(super) fn has_dependent(name: &str, dependent: &Relation, span: Span) -> SqlError {
-    let kind = if dependent.kind().name() == "sink" { "sink" } else { "view" };
+    let kind = if matches!(dependent, Relation::Sink(_)) { "sink" } else { "view" };
     let message = format!("cannot drop '{name}': {kind} '{}' depends on it", dependent.name());
     let error = SqlError::at(SqlErrorCode::HasDependents, span, message);
     error.with_help(format!("drop that {kind} first, or add CASCADE"))

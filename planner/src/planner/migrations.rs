@@ -126,8 +126,7 @@ impl ScriptPlanner<'_> {
         for name in &migration.new_names {
             self.definer(true).follow_name(&mut after, name, span)?;
         }
-        define::layer(&mut after, old.temporary)
-            .put_relation(Relation::Table(Arc::new(migration.table.clone())));
+        define::layer(&mut after, old.temporary).put_table(migration.table.clone());
         self.definer(true).check_views([&self.session, &after], &[&old.name], span)?;
         self.session = after;
         self.push(Step::Done { message: format!("table {} altered", old.name) });
@@ -302,10 +301,7 @@ impl ScriptPlanner<'_> {
         }
         let mut session: Session = self.session.clone();
         session.settings.use_batch_engine();
-        session.temporary.put_relation(Relation::Table(Arc::new(TableDefinition {
-            name: NEW_ROWS.to_owned(),
-            ..new.clone()
-        })));
+        session.temporary.put_table(TableDefinition { name: NEW_ROWS.to_owned(), ..new.clone() });
         let context = QueryContext { session: &session, ..self.context() };
         let insert = Insert {
             table: quoted(NEW_ROWS),

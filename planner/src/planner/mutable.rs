@@ -119,13 +119,13 @@ impl ScriptPlanner<'_> {
             .indexes
             .clone_from(&view.table.attributes.indexes);
         self.job_of(rebuilt, &newest)?;
-        rebuilt.catalog.put_relation(Relation::Table(Arc::clone(&newest.table)));
+        rebuilt.catalog.put_table(Arc::clone(&newest.table));
         if unbuilt.is_some() {
             self.unbuilt.insert(view.record.id.clone(), stored.table);
-            self.session.catalog.put_relation(Relation::Table(newest.table));
+            self.session.catalog.put_table(newest.table);
             return Ok(None);
         }
-        self.session.catalog.put_relation(Relation::Table(Arc::clone(&stored.table)));
+        self.session.catalog.put_table(Arc::clone(&stored.table));
         Ok(Some((stored, first)))
     }
 
@@ -157,7 +157,7 @@ fn mark_mutable(catalog: &mut Catalog, table: &TableDefinition) -> Vec<String> {
     let mark = |mut table: TableDefinition| {
         table.attributes.is_mutable = true;
         let name = table.name.clone();
-        catalog.put_relation(Relation::Table(Arc::new(table)));
+        catalog.put_table(table);
         name
     };
     tables.into_iter().map(mark).collect()

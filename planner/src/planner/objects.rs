@@ -3,7 +3,9 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rainstorm_catalog::{Catalog, Namespace, Relation, Sequence, TableDefinition, TableKind};
+use rainstorm_catalog::{
+    Catalog, EnumDefinition, Namespace, Relation, Sequence, SequenceDefinition, TableDefinition,
+};
 use rainstorm_optimizer::steps::Step;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use rainstorm_parser::parse::{self, names::Qualified};
@@ -46,7 +48,7 @@ impl ScriptPlanner<'_> {
             ObjectCommand::AlterSequence(name, clauses) => self.alter_sequence(name, clauses)?,
             ObjectCommand::CreateEnum { name, labels } => self.create_enum(name, labels)?,
             ObjectCommand::AddLabel { name, label, if_not_exists, beside } => {
-                let mut labels = self.labels(name)?;
+                let mut labels = self.enum_named(name)?.labels;
                 if !(*if_not_exists && labels.contains(label)) {
                     self.check_labels_not_stored(name)?;
                     let place = beside.as_ref().map(|(other, is_after)| {
@@ -78,18 +80,24 @@ impl ScriptPlanner<'_> {
 
     /// Adds or replaces a table in the catalog that it belongs to.
     pub(super) fn put_table(&mut self, table: TableDefinition) {
-        let layer =
-            if table.temporary { &mut self.session.temporary } else { &mut self.session.catalog };
-        layer.put_relation(Relation::Table(Arc::new(table)));
+        define::layer(&mut self.session, table.temporary).put_table(table);
     }
 
-    /// Finds a sequence or a type.
-    fn holder_named(&self, name: &Ident, kind: &str) -> Result<Arc<TableDefinition>, SqlErrors> {
-        match self.session.relation(&name.value) {
-            Some(Relation::Table(table)) if table.kind_of_holder() == Some(kind) => {
-                Ok(Arc::clone(table))
-            }
-            Some(_) => Err(error(
+    pub(super) fn put_sequence(&mut self, sequence: SequenceDefinition) {
+        define::layer(&mut self.session, sequence.temporary)
+            .put_relation(Relation::Sequence(Arc::new(sequence)));
+    }
+
+    /// Finds a sequence or a type. `select` returns `None` for an object of another kind.
+    fn object_named<T: Clone>(
+        &self,
+        name: &Ident,
+        kind: &str,
+        select: impl Fn(&Relation) -> Option<&T>,
+    ) -> Result<T, SqlErrors> {
+        match self.session.relation(&name.value).map(select) {
+            Some(Some(found)) => Ok(found.clone()),
+            Some(None) => Err(error(
                 SqlErrorCode::WrongKind,
                 name,
                 format!("'{}' is not a {kind}", name.value),
@@ -105,7 +113,24 @@ impl ScriptPlanner<'_> {
         }
     }
 
-    /// Returns the other tables, sequences and views whose definitions name an object.
+    fn enum_named(&self, name: &Ident) -> Result<EnumDefinition, SqlErrors> {
+        self.object_named(name, "type", Relation::as_enum)
+    }
+
+    /// Returns the sequences that are OWNED BY a column of the table with exactly this name.
+    pub(super) fn sequences_of(&self, table: &str) -> Vec<SequenceDefinition> {
+        let mut owned = Vec::new();
+        for layer in [&self.session.temporary, &self.session.catalog] {
+            let names = layer.mentioning(Namespace::Relation, table).into_iter();
+            owned.extend(
+                names.filter_map(|name| layer.exact_relation(name)?.as_sequence()).cloned(),
+            );
+        }
+        owned.retain(|own| own.sequence.owned_by.as_ref().is_some_and(|(owner, _)| owner == table));
+        owned
+    }
+
+    /// Returns the other tables and materialized views whose definitions name an object.
     pub(super) fn users_of(&self, name: &str) -> Vec<Arc<TableDefinition>> {
         let of_layer = |layer: &Catalog| {
             let names = layer.mentioning(Namespace::Relation, name).into_iter();
@@ -133,11 +158,12 @@ impl ScriptPlanner<'_> {
         }
         let mut sequence = Sequence { file: sequences::new_file(), ..Sequence::default() };
         self.configure_sequence(&mut sequence, clauses, true, name)?;
-        self.put_table(sequences::holder(
-            &name.value,
-            TableKind::Sequence(Box::new(sequence)),
-            mode.temporary,
-        ));
+        self.put_sequence(SequenceDefinition {
+            name: name.value.clone(),
+            sequence,
+            temporary: mode.temporary,
+            comment: None,
+        });
         Ok(format!("sequence {} created", name.value))
     }
 
@@ -167,20 +193,20 @@ impl ScriptPlanner<'_> {
         TableName { name, if_exists }: &TableName,
         clauses: &SequenceClauses,
     ) -> Result<String, SqlErrors> {
-        let found = self.holder_named(name, "sequence");
+        let found = self.object_named(name, "sequence", Relation::as_sequence);
         let (mut table, column) = match (found, self.identity_with_sequence(name)) {
-            (Ok(holder), _) => (Arc::unwrap_or_clone(holder), None),
-            (Err(_), Some((table, column))) => (Arc::unwrap_or_clone(table), Some(column)),
+            (Ok(mut own), _) => {
+                self.configure_sequence(&mut own.sequence, clauses, false, name)?;
+                self.put_sequence(own);
+                return Ok(format!("sequence {} altered", name.value));
+            }
+            (Err(_), Some((table, column))) => (Arc::unwrap_or_clone(table), column),
             (Err(_), None) if *if_exists => {
                 return Ok(format!("sequence {} does not exist", name.value));
             }
             (Err(errors), None) => return Err(errors),
         };
-        if let TableKind::Sequence(sequence) = &mut table.kind {
-            self.configure_sequence(sequence, clauses, false, name)?;
-        } else if let Some((mut sequence, column)) =
-            column.and_then(|column| Some((table.sequence_of(&column)?, column)))
-        {
+        if let Some(mut sequence) = table.sequence_of(&column) {
             if clauses.owned_by.is_some() {
                 return Err(unsupported(
                     name.span,
@@ -204,40 +230,36 @@ impl ScriptPlanner<'_> {
             ));
         }
         check_labels(labels, name)?;
-        self.put_table(sequences::holder(&name.value, TableKind::Enum(labels.to_vec()), false));
+        let of =
+            EnumDefinition { name: name.value.clone(), labels: labels.to_vec(), comment: None };
+        self.session.catalog.put_relation(Relation::Enum(Arc::new(of)));
         Ok(format!("type {} created", name.value))
-    }
-
-    fn labels(&self, name: &Ident) -> Result<Vec<String>, SqlErrors> {
-        Ok(self.holder_named(name, "type")?.enum_labels().unwrap_or_default().to_vec())
     }
 
     fn set_labels(&mut self, name: &Ident, labels: Vec<String>) -> Result<(), SqlErrors> {
         check_labels(&labels, name)?;
-        let holder = self.holder_named(name, "type")?;
-        if let Some(view) =
-            self.session.catalog.views_using(Namespace::Relation, &holder.name).first()
+        let of = self.enum_named(name)?;
+        if let Some(view) = self.session.catalog.views_using(Namespace::Relation, &of.name).first()
         {
             let message = format!(
                 "cannot change type '{}': {view} orders its values, or casts to it",
-                holder.name
+                of.name
             );
             return Err(error(SqlErrorCode::HasDependents, name, message));
         }
         // The cached plans of these tables have the labels.
-        for table in self.users_of(&holder.name) {
+        for table in self.users_of(&of.name) {
             self.put_table(Arc::unwrap_or_clone(table));
         }
-        self.put_table(TableDefinition {
-            kind: TableKind::Enum(labels),
-            ..Arc::unwrap_or_clone(holder)
-        });
+        self.session
+            .catalog
+            .put_relation(Relation::Enum(Arc::new(EnumDefinition { labels, ..of })));
         Ok(())
     }
 
     /// Refuses a new label while a CHECK orders the labels, because its stored form lists them.
     fn check_labels_not_stored(&self, name: &Ident) -> Result<(), SqlErrors> {
-        let users = self.users_of(&self.holder_named(name, "type")?.name);
+        let users = self.users_of(&self.enum_named(name)?.name);
         let checks = users
             .iter()
             .flat_map(|table| table.constraints.checks.iter().map(|check| (&table.name, check)));
@@ -254,9 +276,9 @@ impl ScriptPlanner<'_> {
     }
 
     fn rename_label(&mut self, name: &Ident, label: &str, to: &str) -> Result<String, SqlErrors> {
-        let mut labels = self.labels(name)?;
+        let mut labels = self.enum_named(name)?.labels;
         let index = position(&labels, label, name)?;
-        if let Some(user) = self.users_of(&self.holder_named(name, "type")?.name).first() {
+        if let Some(user) = self.users_of(&self.enum_named(name)?.name).first() {
             let error = unsupported(
                 name.span,
                 format!("RENAME VALUE is not supported while '{}' stores the labels", user.name),
@@ -292,24 +314,25 @@ impl ScriptPlanner<'_> {
         if *if_exists && self.session.relation(&name.value).is_none() {
             return Ok(format!("{kind} {} does not exist", name.value));
         }
-        let holder = self.holder_named(name, kind)?;
-        for user in self.users_of(&holder.name) {
+        let object =
+            self.object_named(name, kind, |found| (found.kind().name() == kind).then_some(found))?;
+        let exact = object.name().to_owned();
+        for user in self.users_of(&exact) {
             if !cascades || kind == "type" {
                 let message =
-                    format!("cannot drop {kind} '{}': '{}' depends on it", holder.name, user.name);
+                    format!("cannot drop {kind} '{exact}': '{}' depends on it", user.name);
                 return Err(error(SqlErrorCode::HasDependents, name, message));
             }
             let mut table = TableDefinition::clone(&user);
             let columns = user.attributes.declarations.columns.iter();
             columns
-                .filter(|(_, own)| own.default_sequences.contains(&holder.name))
+                .filter(|(_, own)| own.default_sequences.contains(&exact))
                 .for_each(|(column, _)| table.set_default(column, None));
             self.put_table(table);
         }
         let mut after = self.session.clone();
-        (if holder.temporary { &mut after.temporary } else { &mut after.catalog })
-            .remove_exact_relation(&holder.name);
-        self.definer(true).check_views([&self.session, &after], &[&holder.name], name.span)?;
+        define::layer(&mut after, object.is_temporary()).remove_exact_relation(&exact);
+        self.definer(true).check_views([&self.session, &after], &[&exact], name.span)?;
         self.session = after;
         Ok(format!("{kind} {} dropped", name.value))
     }
@@ -352,31 +375,20 @@ impl ScriptPlanner<'_> {
     /// Restarts the sequences of a table's identities, and those that it owns.
     fn restart_sequences(&mut self, name: &str, span: Span) -> Result<(), SqlErrors> {
         let restart = SequenceClauses { restart: Given::Default, ..SequenceClauses::default() };
-        let own = self
-            .session
-            .table(name)
-            .filter(|table| !table.constraints.identities.is_empty())
-            .cloned();
-        let owned = self.users_of(name).into_iter().filter(|user| user.as_sequence().is_some());
-        for mut table in own.into_iter().chain(owned).map(Arc::unwrap_or_clone).collect::<Vec<_>>()
-        {
+        let table = self.session.table(name).filter(|own| !own.constraints.identities.is_empty());
+        if let Some(mut table) = table.cloned().map(Arc::unwrap_or_clone) {
             self.require_transaction(span)?;
             table.pin_defaults();
-            let declared = table
-                .attributes
-                .declarations
-                .columns
-                .values_mut()
-                .filter_map(|column| column.sequence.as_mut());
-            let held = if let TableKind::Sequence(sequence) = &mut table.kind {
-                Some(&mut **sequence)
-            } else {
-                None
-            };
+            let declared = table.attributes.declarations.columns.values_mut();
             declared
-                .chain(held)
+                .filter_map(|column| column.sequence.as_mut())
                 .try_for_each(|sequence| sequences::configure(sequence, &restart, false, span))?;
             self.put_table(table);
+        }
+        for mut own in self.sequences_of(name) {
+            self.require_transaction(span)?;
+            sequences::configure(&mut own.sequence, &restart, false, span)?;
+            self.put_sequence(own);
         }
         Ok(())
     }

@@ -1,6 +1,6 @@
 //! Keeps foreign keys and owned sequences in step with the tables and columns that they name.
 
-use rainstorm_catalog::{Catalog, Change, Namespace, TableDefinition, TableKind};
+use rainstorm_catalog::{Catalog, Change, Namespace, TableDefinition};
 use rainstorm_optimizer::steps::Step;
 
 use super::ScriptPlanner;
@@ -38,21 +38,18 @@ impl ScriptPlanner<'_> {
                     message: format!("the foreign key '{key}' of '{}' is dropped too", user.name),
                 });
             }
-            if let TableKind::Sequence(sequence) = &mut table.kind
-                && let Some((_, column)) =
-                    sequence.owned_by.as_mut().filter(|(owner, _)| owner == name)
-            {
-                match renamed(column) {
-                    Some(new) => *column = new,
-                    None if self.users_of(&user.name).is_empty() && !user.temporary => {
-                        self.session.catalog.remove_exact_relation(&user.name);
-                        continue;
-                    }
-                    None => sequence.owned_by = None,
-                }
-            }
             if table != *user {
                 self.put_table(table);
+            }
+        }
+        for mut own in self.sequences_of(name) {
+            let Some((owner, column)) = own.sequence.owned_by.take() else { continue };
+            let new = renamed(&column);
+            if new.is_none() && self.users_of(&own.name).is_empty() && !own.temporary {
+                self.session.catalog.remove_exact_relation(&own.name);
+            } else if new.as_ref() != Some(&column) {
+                own.sequence.owned_by = new.map(|column| (owner, column));
+                self.put_sequence(own);
             }
         }
     }

@@ -100,7 +100,7 @@ impl ScriptPlanner<'_> {
             }
             PipelineCommand::DropSink(name) => {
                 let sink = self.view_of_kind(&name.name, "sink", true)?;
-                self.drop_cascading(&Relation::Table(sink.table));
+                self.drop_cascading(&sink.table.into());
                 Ok(())
             }
             PipelineCommand::Subscribe(subscribe) => self.subscribe(subscribe, None, false),
@@ -302,7 +302,7 @@ impl ScriptPlanner<'_> {
         let stored = self.replaced.remove(old.view_id().unwrap_or_default());
         let id = new.view_id().unwrap_or_default().to_owned();
         self.replaced.insert(id, stored.unwrap_or_else(|| Arc::clone(old)));
-        self.session.catalog.put_relation(Relation::Table(Arc::clone(new)));
+        self.session.catalog.put_table(Arc::clone(new));
         self.warn_of_sinks(&old.name);
         self.warn_of_append_only_sinks(old);
     }
@@ -326,7 +326,7 @@ impl ScriptPlanner<'_> {
                 return Err(unsupported(Span::empty(), message)
                     .with_help("run those statements afterwards"));
             }
-            self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
+            self.session.catalog.put_table(table);
         }
         Ok(())
     }
@@ -376,7 +376,7 @@ impl ScriptPlanner<'_> {
         {
             self.push(Step::Warning { message: format!("{view} is {}", pool.awaited()) });
         }
-        self.session.catalog.put_relation(Relation::Table(new.table));
+        self.session.catalog.put_table(new.table);
         self.push(Step::Done { message: format!("materialized view {} altered", view.table.name) });
         Ok(())
     }

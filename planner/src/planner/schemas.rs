@@ -259,10 +259,8 @@ impl ScriptPlanner<'_> {
             }
         }
         for stored in self.unbuilt.values_mut() {
-            if let Relation::Table(renamed) =
-                renaming.definition(&Relation::Table(stored.clone()))?
-            {
-                *stored = renamed;
+            if let Some(renamed) = renaming.definition(&stored.clone().into())?.table() {
+                *stored = renamed.clone();
             }
         }
         Ok(())

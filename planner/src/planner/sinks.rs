@@ -54,7 +54,7 @@ impl ScriptPlanner<'_> {
                     self.push(Step::Warning { message });
                 }
                 if !self.unbuilt.contains_key(&old.record.id) {
-                    self.session.catalog.put_relation(Relation::Table(kept.table));
+                    self.session.catalog.put_table(kept.table);
                 }
                 return Ok(());
             }
@@ -94,6 +94,12 @@ impl ScriptPlanner<'_> {
         } else {
             self.key_of_documents(create).unwrap_or_else(|| view.table.primary_key.clone())
         }];
+        // Such a key is a unique index, which the view of the rows does not know.
+        let added =
+            self.session.table(&create.from.value).map_or(&[][..], |input| input.added_key());
+        if keys[0].is_empty() {
+            keys[0] = added.to_vec();
+        }
         keys.extend((!is_key_declared && !keys[0].is_empty()).then(Vec::new));
         // A target that needs a key is written by the identifier fields of the input, as by an INSERT.
         if let Some(Relation::Table(input)) = self.session.relation(&create.from.value)
@@ -272,9 +278,13 @@ impl ScriptPlanner<'_> {
     }
 
     pub(super) fn show_sinks(&mut self) {
-        let tables = self.session.layers().flat_map(Catalog::tables);
-        let sinks = tables.filter(|it| it.is_sink() && is_visible(Namespace::Relation, &it.name));
-        let ids = sinks.filter_map(|sink| Some(sink.view_id()?.to_owned())).collect();
+        let id_of = |relation: &Relation| match relation {
+            Relation::Sink(sink) if is_visible(Namespace::Relation, relation.name()) => {
+                Some(sink.view.record.id.clone())
+            }
+            _ => None,
+        };
+        let ids = self.session.layers().flat_map(Catalog::relations).filter_map(id_of).collect();
         self.push(Step::Pipeline(PipelineStep::ShowSinks(ids)));
     }
 }

@@ -31,7 +31,7 @@ impl ScriptPlanner<'_> {
     fn pipeline_id(&self, name: &PipelineName) -> Result<PipelineId, SqlError> {
         let source = |name: &Ident| {
             Some(PipelineId::Source(
-                self.session.catalog.source_named(&name.value)?.shared_source()?.id,
+                self.session.catalog.source_named(&name.value)?.record.id.clone(),
             ))
         };
         match name {
@@ -46,6 +46,7 @@ impl ScriptPlanner<'_> {
             PipelineName::Any(name) => match self.session.relation(&name.value).map(Relation::kind)
             {
                 Some(RelationKind::MaterializedView(view)) => Ok(PipelineId::View(view.record.id)),
+                Some(RelationKind::Sink(sink)) => Ok(PipelineId::View(sink.view.record.id.clone())),
                 Some(other) => {
                     let message =
                         format!("'{}' is a {}, which has no job", name.value, other.name());

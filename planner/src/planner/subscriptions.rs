@@ -26,8 +26,8 @@ impl ScriptPlanner<'_> {
     fn managed(&self, name: &Ident) -> Result<(Arc<TableDefinition>, Arc<Definition>), SqlErrors> {
         let refused = |why: &str| invalid(name.span, format!("'{}' {why}", name.value));
         let table = match self.relation(name)? {
-            Relation::Table(table) if !table.is_sink() => Some(table),
-            _ => None,
+            Relation::Sink(_) => None,
+            other => other.table(),
         };
         if table.and_then(|it| it.materialization()).is_some_and(|it| it.served.is_none()) {
             let message = format!("materialized view '{}' has not been populated yet", name.value);

@@ -70,7 +70,6 @@ impl ScriptPlanner<'_> {
             RelationKind::Table(table) if table.generation().is_some() => {
                 "read-only table of a source"
             }
-            RelationKind::Table(table) if let Some(kind) = table.kind_of_holder() => kind,
             RelationKind::Table(table)
                 if !table.is_system()
                     && rainstorm_parser::pg_schema::table_oid(table).is_none() =>

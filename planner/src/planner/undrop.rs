@@ -47,7 +47,7 @@ impl ScriptPlanner<'_> {
         let table = self.fitted(TableDefinition::clone(table), name.span)?;
         let access = alone.access(Namespace::Relation, &dropped.name).cloned().unwrap_or_default();
         let access = self.without_dropped_users(access);
-        self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
+        self.session.catalog.put_table(table);
         self.session.catalog.change_access(Namespace::Relation, &dropped.name, |own| *own = access);
         let restored = Purge { table: dropped.name, directory: dropped.directory };
         self.after_inserts(Step::Pipeline(PipelineStep::Undrop(restored)), span)
@@ -86,7 +86,7 @@ impl ScriptPlanner<'_> {
             owner.filter(|owner| !owner.attributes.stored.is_empty() && *owner != table)
         {
             Arc::make_mut(&mut table).adopt_ids(&owner);
-            own.put_relation(Relation::Table(table));
+            own.put_table(table);
         }
         Ok(message)
     }

@@ -42,7 +42,7 @@ pub(crate) fn dropped_table(
     if alone.schema(schema).is_none() {
         alone.put_schema(schema);
     }
-    alone.put_relation(Relation::Table(Arc::clone(table)));
+    alone.put_table(Arc::clone(table));
     alone.change_access(Namespace::Relation, name, |own| *own = access);
     let definition = to_document(&alone);
     DroppedTable { name: name.clone(), directory: directory.to_owned(), owner, definition }

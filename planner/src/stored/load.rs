@@ -4,15 +4,15 @@
 //! is kept as text, because it must neither prevent a start nor be lost.
 
 use rainstorm_binder::context::Session;
-use rainstorm_binder::hidden_options::QUERY;
-use rainstorm_catalog::{Namespace, ObjectKind, Unreadable};
+use rainstorm_binder::hidden_options::{QUERY, record_in};
+use rainstorm_catalog::{Namespace, ObjectKind, ObjectRecord, Unreadable};
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::Registry;
 use rainstorm_parser::error::SqlErrors;
-use rainstorm_parser::syntax::Statement;
+use rainstorm_parser::syntax::{CreateTable, Statement};
 
 use super::invalid;
-use crate::define::Definer;
+use crate::define::{Definer, layer};
 
 /// Adds the object of a CREATE statement to the session's catalog, and returns its name.
 pub(super) fn define<'a>(
@@ -20,6 +20,12 @@ pub(super) fn define<'a>(
     session: &mut Session,
     statement: &'a Statement,
 ) -> Result<(Namespace, &'a str), SqlErrors> {
+    if let Statement::CreateTable(create) = statement {
+        let options = create.options.iter().map(|option| (&option.key, &option.value));
+        if let Some(record) = record_in(options).map_err(invalid)? {
+            return Ok(define_object(session, create, record));
+        }
+    }
     let definer = Definer { functions, base_directory: "/", checked: false };
     create(&definer, session, statement).or_else(|errors| {
         // A job of an earlier release may need a definition that only its semantics accept.
@@ -28,6 +34,18 @@ pub(super) fn define<'a>(
         session.settings.fix_semantics_version(SemanticsVersion::CURRENT);
         created.map_err(|_| errors)
     })
+}
+
+/// Adds a source, a sequence or a type, given the table that was stored for it.
+pub(super) fn define_object<'a>(
+    session: &mut Session,
+    create: &'a CreateTable,
+    record: ObjectRecord,
+) -> (Namespace, &'a str) {
+    let CreateTable { name, mode, comment, .. } = create;
+    let object = record.into_relation(name.value.clone(), mode.temporary, comment.clone());
+    layer(session, mode.temporary).put_relation(object);
+    (Namespace::Relation, &name.value)
 }
 
 fn create<'a>(

@@ -25,7 +25,7 @@ pub(crate) use self::dropped::dropped_table;
 pub use self::dropped::dropped_tables;
 pub use self::pages::{CatalogFiles, StoredCatalog};
 pub use self::script::to_script;
-use rainstorm_catalog::{Attributes, Catalog, Namespace, TableDefinition, TableKind};
+use rainstorm_catalog::{Attributes, Catalog, Namespace, Relation, TableDefinition, TableKind};
 
 /// The prefix of the first line, which the version follows. Version 1 has no such line.
 const HEADER: &str = "-- rainstorm catalog ";
@@ -40,7 +40,10 @@ pub fn to_definitions(catalog: &Catalog) -> String {
             && table.attributes == Attributes::default()
             && !hidden_options::looks_like_sink_output(table)
     };
-    let fits = catalog.tables().all(|table| is_plain(table));
+    let fits = catalog.relations().all(|relation| match relation {
+        Relation::Table(table) => is_plain(table),
+        other => matches!(other, Relation::View(_)),
+    });
     if fits && catalog.names_in(Namespace::Schema).is_empty() {
         to_script(catalog)
     } else {

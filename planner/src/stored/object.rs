@@ -5,12 +5,14 @@ use std::sync::Arc;
 use rainstorm_binder::context::Session;
 use rainstorm_binder::hidden_options::{self, QUERY, RECORD};
 use rainstorm_catalog::{
-    Access, Attributes, Catalog, DefaultGrants, Grants, Namespace, ObjectKind, Relation,
-    TableDefinition, TableKind, Unreadable, text_sql,
+    Access, Attributes, Catalog, DefaultGrants, Grants, Namespace, ObjectKind, ObjectRecord,
+    StoredForm, TableDefinition, TableKind, Unreadable, text_sql,
 };
 use rainstorm_functions::Registry;
 use rainstorm_parser::error::SqlErrors;
 use rainstorm_parser::parse::parse_script;
+use rainstorm_parser::syntax::Statement;
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
@@ -52,9 +54,10 @@ struct Materialized {
 
 /// What the CREATE statement of a table does not say.
 #[derive(Default, PartialEq, Serialize, Deserialize)]
-#[serde(default, deny_unknown_fields)]
-struct Details {
-    kind: TableKind,
+#[serde(deny_unknown_fields)]
+struct Details<K> {
+    kind: K,
+    #[serde(default)]
     attributes: Attributes,
 }
 
@@ -103,9 +106,18 @@ impl Encoded {
             // The body of a function has those that it calls inlined.
             Namespace::Function => object(Kind::Function, catalog.function(name)?.to_sql()),
             Namespace::Relation => {
-                let relation = match catalog.exact_relation(name)? {
-                    Relation::View(view) => object(Kind::View, view.to_sql()),
-                    Relation::Table(table) => typed(table, object),
+                let relation = match catalog.exact_relation(name)?.stored_form() {
+                    StoredForm::View(view) => object(Kind::View, view.to_sql()),
+                    StoredForm::Table(table, None) => typed(&table, object),
+                    StoredForm::Table(table, Some(record)) => {
+                        let kind = match record {
+                            ObjectRecord::Source(_) => Kind::Source,
+                            ObjectRecord::Sequence(_) => Kind::Sequence,
+                            ObjectRecord::Enum(_) => Kind::Type,
+                        };
+                        let details = Details { kind: record, attributes: Attributes::default() };
+                        Object { details: Some(json!(details)), ..object(kind, table.to_sql()) }
+                    }
                 };
                 Object { dependencies: catalog.dependencies(name), ..relation }
             }
@@ -118,13 +130,11 @@ fn typed(table: &TableDefinition, object: impl Fn(Kind, String) -> Object) -> Ob
     let kind = match table.kind {
         TableKind::Materialized(_) => Kind::MaterializedView,
         TableKind::Sink { .. } => Kind::Sink,
-        TableKind::Source(_) => Kind::Source,
         TableKind::Catalog(_) => Kind::Catalog,
-        TableKind::Sequence(_) => Kind::Sequence,
-        TableKind::Enum(_) => Kind::Type,
         TableKind::Plain
         | TableKind::Mirror(_)
         | TableKind::ViewOutput(_)
+        | TableKind::SequenceState
         | TableKind::SinkOutput => Kind::Table,
     };
     let details = Details { kind: table.kind.clone(), attributes: table.attributes.clone() };
@@ -210,28 +220,40 @@ impl Object {
             session.catalog.put_role(&self.name);
             return Ok((Namespace::Role, self.name.clone()));
         }
-        let details = self.details.as_ref().map(|json| self.parse_details(json));
-        let details = details.transpose().map_err(invalid)?;
         let parsed = parse_script(&self.definition)?;
         let [only] = &parsed[..] else { return Err(invalid("it is not one statement".into())) };
-        let (namespace, name) = load::define(functions, session, &only.statement)?;
-        if let Some((Details { kind, attributes }, table)) =
-            details.zip(session.catalog.exact_table(name))
+        let has_record =
+            |json: &&Value| ObjectRecord::KEYS.iter().any(|key| json["kind"].get(key).is_some());
+        if let Some(json) = self.details.as_ref().filter(has_record)
+            && let Statement::CreateTable(create) = &only.statement
         {
+            let record = self.parse_details(json)?.kind;
+            let (namespace, name) = load::define_object(session, create, record);
+            return Ok((namespace, name.to_owned()));
+        }
+        let details = self.details.as_ref().map(|json| {
+            let Details { kind, attributes } = self.parse_details(json)?;
+            Ok::<_, SqlErrors>((
+                hidden_options::with_parsed_types(kind).map_err(invalid)?,
+                attributes,
+            ))
+        });
+        let details = details.transpose()?;
+        let (namespace, name) = load::define(functions, session, &only.statement)?;
+        if let Some(((kind, attributes), table)) = details.zip(session.catalog.exact_table(name)) {
             let table = TableDefinition { kind, attributes, ..(**table).clone() };
-            session.catalog.put_relation(Relation::Table(Arc::new(table)));
+            session.catalog.put_table(table);
         }
         Ok((namespace, name.to_owned()))
     }
 
-    fn parse_details(&self, json: &Value) -> Result<Details, String> {
+    fn parse_details<K: DeserializeOwned>(&self, json: &Value) -> Result<Details<K>, SqlErrors> {
         let part = match self.kind {
             Kind::MaterializedView => "the record of the materialized view",
             Kind::Sink => "the record of the sink",
             _ => "its record",
         };
-        let details = Details::deserialize(json);
-        let details = details.map_err(|error| hidden_options::unreadable(part, &error))?;
-        Ok(Details { kind: hidden_options::with_parsed_types(details.kind)?, ..details })
+        Details::deserialize(json)
+            .map_err(|error| invalid(hidden_options::unreadable(part, &error)))
     }
 }

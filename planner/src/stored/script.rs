@@ -5,7 +5,7 @@
 use rainstorm_binder::context::Session;
 use rainstorm_binder::hidden_options;
 use rainstorm_catalog::syntax::pin::{Pin, has_pin};
-use rainstorm_catalog::{Access, Catalog, Relation, Unreadable};
+use rainstorm_catalog::{Access, Catalog, Relation, StoredForm, Unreadable};
 use rainstorm_core::semantics::Dialect;
 use rainstorm_functions::Registry;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
@@ -25,10 +25,14 @@ const FALSE_STARTS_MAX: usize = 8;
 #[doc(hidden)]
 #[must_use]
 pub fn to_script(catalog: &Catalog) -> String {
-    let relations = catalog.ordered_relations().map(|(id, relation)| match relation {
-        Relation::Table(table) => (id, hidden_options::encode(table).to_sql()),
-        Relation::View(view) => (id, view.to_sql()),
-    });
+    let relations =
+        catalog.ordered_relations().map(|(id, relation)| match relation.stored_form() {
+            StoredForm::Table(table, record) => {
+                let table = hidden_options::with_record(&table, record.as_ref());
+                (id, hidden_options::encode(&table).to_sql())
+            }
+            StoredForm::View(view) => (id, view.to_sql()),
+        });
     let mut texts: Vec<(u64, String)> = relations.collect();
     texts.extend(catalog.ordered_functions().map(|(id, function)| (id, function.to_sql())));
     texts.extend(catalog.ordered_unreadable().iter().map(|(id, kept, _)| (*id, kept.sql.clone())));
@@ -40,10 +44,10 @@ pub fn to_script(catalog: &Catalog) -> String {
 /// Returns whether any definition names a dialect or a time zone.
 fn has_pins(catalog: &Catalog) -> bool {
     let is_pinned = |relation: &Relation| match relation {
-        Relation::Table(table) => {
-            table.dialect() != Dialect::Default || table.expressions().any(has_pin)
-        }
         Relation::View(view) => view.pin() != Pin::IMPLICIT,
+        other => other.table().is_some_and(|table| {
+            table.dialect() != Dialect::Default || table.expressions().any(has_pin)
+        }),
     };
     catalog.relations().any(is_pinned)
         || catalog.functions().any(|function| has_pin(&function.body))

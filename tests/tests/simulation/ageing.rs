@@ -19,7 +19,8 @@ const TURNS_PER_DAY: i64 = 3;
 /// The timeline deletes its records 2,000 at a time, which takes months here. A fence stays for each leader.
 const RECORDS: &str = "catalog/_timeline/records";
 const RECORDS_MAX: usize = 2200;
-const COUNTERS: [&str; 6] = ["files", "stored bytes", "written bytes", "held bytes", "tasks", "subscribers"];
+const COUNTERS: [&str; 6] =
+    ["files", "stored bytes", "written bytes", "held bytes", "tasks", "subscribers"];
 const SCHEMA: [&str; 5] = [
     "CREATE TABLE queue (id BIGINT PRIMARY KEY, state BIGINT)",
     "CREATE INDEX ON queue (state)",

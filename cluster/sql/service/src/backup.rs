@@ -200,7 +200,7 @@ impl Outside {
             let named = before.materialized_views().filter(|(view, _)| view.name == name);
             for (view, mut record) in named {
                 record.is_suspended = true;
-                catalog.put_relation(Relation::Table(Arc::new(view.with_materialization(&record))));
+                catalog.put_table(view.with_materialization(&record));
             }
         };
         self.change_catalog(suspend).await
@@ -219,15 +219,13 @@ impl Outside {
     async fn examine_catalog(&mut self) -> Result<()> {
         let snapshot = self.catalog.snapshot().await?;
         let catalog = &snapshot.catalog;
-        for relation in catalog.relations() {
-            if let Relation::Table(table) = relation {
-                self.note_table(&table.name, &table.connector, &table.options);
-                let has_slot = |source: &SharedSource| {
-                    connector::named(&source.connector).is_none_or(|known| known.log().needs_slot())
-                };
-                if let Some(source) = table.shared_source().filter(has_slot) {
-                    self.sources.insert(catalog.name_of_source(table).to_owned(), source.id);
-                }
+        for table in catalog.tables() {
+            self.note_table(&table.name, &table.connector, &table.options);
+        }
+        for source in catalog.sources() {
+            let SharedSource { id, connector, .. } = &source.record;
+            if connector::named(connector).is_none_or(|known| known.log().needs_slot()) {
+                self.sources.insert(source.name().to_owned(), id.clone());
             }
         }
         for (view, record) in catalog.materialized_views() {

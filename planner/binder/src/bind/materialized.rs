@@ -19,10 +19,7 @@ impl Binder<'_> {
     /// Reads the table of the served build, without its hidden key.
     pub(super) fn materialized(&self, view: &MaterializedView) -> Result<Arc<dyn TableSource>> {
         let MaterializedView { table: view, record, .. } = view;
-        if view.is_sink() {
-            let message = format!("'{}' is a sink, which cannot be read", view.name);
-            return Err(fail(SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message)));
-        } else if record.served.is_none() {
+        if record.served.is_none() {
             let message = format!("materialized view '{}' has not been populated yet", view.name);
             let error = SqlError::at(SqlErrorCode::InvalidStatement, Span::empty(), message);
             return Err(fail(error.with_help("rainstorm.materialized_views shows its state")));

@@ -334,7 +334,15 @@ impl ContextProvider for Binder<'_> {
         relation.map_or(Ok(()), privileges::check_read).map_err(fail)?;
         match relation.map(Relation::kind) {
             Some(RelationKind::MaterializedView(view)) => self.materialized(&view),
-            Some(RelationKind::Table(table)) if table.errors_of().is_some() => self.errors(table),
+            Some(RelationKind::Errors(errors)) => self.errors(&errors.table),
+            Some(RelationKind::Sequence(sequence)) => {
+                self.table_in_dialect(&Arc::new(sequence.state_table()))
+            }
+            Some(
+                other @ (RelationKind::Sink(_) | RelationKind::Source(_) | RelationKind::Enum(_)),
+            ) => {
+                plan_err!("'{name}' is a {}, which cannot be read", other.name())
+            }
             Some(RelationKind::Table(table)) => {
                 crate::infer::examine_declared(table, &self.hint.options());
                 let logs = followed(table).filter(|_| self.follows);

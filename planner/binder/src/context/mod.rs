@@ -75,11 +75,11 @@ impl Session {
         session
     }
 
-    /// Finds a table.
+    /// Finds a table, a materialized view or the errors of such a view.
     pub fn table(&self, name: &str) -> Option<&Arc<TableDefinition>> {
         match self.relation(name)? {
-            Relation::Table(table) => Some(table),
-            Relation::View(_) => None,
+            Relation::Sink(_) => None,
+            other => other.table(),
         }
     }
 
@@ -106,7 +106,7 @@ impl Session {
     pub fn view(&self, name: &str) -> Option<&Arc<ViewDefinition>> {
         match self.relation(name)? {
             Relation::View(view) => Some(view),
-            Relation::Table(_) => None,
+            _ => None,
         }
     }
 
@@ -148,9 +148,8 @@ impl Session {
 
     /// Returns the sorted, distinct names of all tables and views.
     pub fn relation_names(&self) -> Vec<&str> {
-        let is_listed =
-            |it: &&Relation| !matches!(it, Relation::Table(table) if table.is_unlisted());
-        let relations = self.layers().flat_map(Catalog::relations).filter(is_listed);
+        let relations =
+            self.layers().flat_map(Catalog::relations).filter(|found| found.is_listed());
         let mut names: Vec<&str> = relations.map(Relation::name).collect();
         names.sort_unstable();
         names.dedup();

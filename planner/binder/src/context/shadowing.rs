@@ -1,7 +1,7 @@
 //! Keeps a temporary table or view from hiding a stored one where the stored one is meant: in a stored view,
 //! and after `public.`. Flink's dialect lets it hide both.
 
-use rainstorm_catalog::{Namespace, Relation, TableDefinition, ViewDefinition};
+use rainstorm_catalog::{Namespace, Relation, ViewDefinition};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use rainstorm_parser::parse::names::{Place, Qualified, each_name};
 use rainstorm_parser::syntax::{ParsedStatement, Statement};
@@ -18,17 +18,13 @@ fn name_aside(name: &str) -> String {
     format!("temporary {name}")
 }
 
+fn is_temporary_view(session: &Session, name: &str) -> bool {
+    matches!(session.temporary.exact_relation(name), Some(Relation::View(_)))
+}
+
 fn rename(session: &mut Session, from: &str, to: &str) {
-    let name = to.to_owned();
-    let renamed = match session.temporary.exact_relation(from) {
-        Some(Relation::Table(table)) => {
-            Relation::Table(TableDefinition { name, ..(**table).clone() }.into())
-        }
-        Some(Relation::View(view)) => {
-            Relation::View(ViewDefinition { name, ..(**view).clone() }.into())
-        }
-        None => return,
-    };
+    let Some(own) = session.temporary.exact_relation(from) else { return };
+    let renamed = own.with_name(to.to_owned());
     session.temporary.replace_relation(from, renamed);
 }
 
@@ -84,9 +80,7 @@ fn check_not_captured(session: &Session, parsed: &ParsedStatement) -> Result<(),
             && session.catalog.relation(&name.value).is_some();
         let mut readers =
             session.temporary.mentioning(Namespace::Relation, &name.value).into_iter();
-        if would_hide
-            && let Some(view) =
-                readers.find(|reader| session.temporary.exact_table(reader).is_none())
+        if would_hide && let Some(view) = readers.find(|reader| is_temporary_view(session, reader))
         {
             let message =
                 format!("a temporary '{}' would hide the one that view '{view}' reads", name.value);
@@ -136,7 +130,7 @@ impl SetAside {
             let Some(own) = own_name(name).filter(|_| !qualified.has(name)) else { return };
             has_view |= names.iter().any(|aside| {
                 session.temporary.mentioning(Namespace::Relation, aside).contains(&&*own)
-            }) && session.temporary.exact_table(&own).is_none();
+            }) && is_temporary_view(session, &own);
             if names.contains(&own) && place != (Place::New { is_temporary: false }) {
                 *name = Ident::with_quote_and_span('`', name.span, name_aside(&own));
             }

@@ -286,10 +286,12 @@ impl Holder {
 
 /// Returns the names in the query of a view.
 fn mentions_of(relation: &Relation) -> Vec<Mention> {
-    match relation.kind() {
-        RelationKind::Table(_) => Vec::new(),
-        RelationKind::View(view) => in_syntax(&*view.query),
-        RelationKind::MaterializedView(view) => {
+    if let Relation::View(view) = relation {
+        return in_syntax(&*view.query);
+    }
+    match relation.kind().maintained() {
+        None => Vec::new(),
+        Some(view) => {
             match parse_script_in(
                 &view.query,
                 rainstorm_parser::settings::Settings::is_postgres_view(&view.record.settings),

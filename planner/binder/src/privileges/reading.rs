@@ -120,10 +120,10 @@ pub(crate) fn check_call(function: &FunctionDefinition) -> Checked {
 /// Checks that a table or view may be read. The errors of a view may be read by whoever may read the view,
 /// but perhaps [without their values](check_error_values).
 pub(crate) fn check_read(relation: &Relation) -> Checked {
-    if relation.is_temporary() {
-        Ok(())
-    } else {
-        check_name(view_errors::object_name(relation.name()))
+    match relation {
+        Relation::Errors(errors) => check_name(&errors.view),
+        other if other.is_temporary() => Ok(()),
+        other => check_name(other.name()),
     }
 }
 

@@ -254,10 +254,9 @@ impl<'a> Resolver<'a> {
         insert.table.value = relation.name().to_owned();
         let table = session.table(&insert.table.value);
         let is_mirrored = table.is_some_and(|table| table.generation().is_some());
-        let is_virtual = table.is_some_and(|table| {
-            table.kind_of_holder().is_some()
-                || rainstorm_parser::pg_schema::table_oid(table).is_some()
-        });
+        let is_virtual = relation.as_sequence().is_some()
+            || relation.as_enum().is_some()
+            || table.is_some_and(|table| rainstorm_parser::pg_schema::table_oid(table).is_some());
         let Some(table) =
             table.filter(|table| !table.is_materialized_view() && !is_mirrored && !is_virtual)
         else {

@@ -318,19 +318,21 @@ impl Resolver<'_> {
             return Columns::open();
         }
         match relation {
-            Relation::Table(table) if table.enum_labels().is_some() => {
-                self.errors.push(SqlError::at(
-                    SqlErrorCode::WrongKind,
-                    name.span,
-                    format!("'{}' is a type", table.name),
-                ));
+            Relation::Enum(_) | Relation::Source(_) => {
+                let message = format!("'{}' is a {}", name.value, relation.kind().name());
+                self.errors.push(SqlError::at(SqlErrorCode::WrongKind, name.span, message));
             }
-            Relation::Table(table)
-                if table.as_sequence().is_some()
-                    || rainstorm_parser::pg_schema::table_oid(table).is_some() =>
-            {
+            Relation::Sink(_) => {
+                let message = format!("'{}' is a sink, which cannot be read", name.value);
+                self.errors.push(SqlError::at(SqlErrorCode::InvalidStatement, name.span, message));
+            }
+            Relation::Sequence(_) => {
+                self.errors.extend(session.client.on_leader(&name.value, name.span).err());
+            }
+            Relation::Table(table) if rainstorm_parser::pg_schema::table_oid(table).is_some() => {
                 self.errors.extend(session.client.on_leader(&table.name, name.span).err());
             }
+            Relation::Errors(errors) => self.table_hints(&errors.table, hints),
             Relation::Table(table) => self.table_hints(table, hints),
             Relation::View(view) => self.no_hints(hints, &format!("'{}' is a view", view.name)),
         }
@@ -373,6 +375,9 @@ impl Resolver<'_> {
                 columns
             }
             Relation::View(view) => self.view_columns(view),
+            Relation::Errors(errors) => Columns::of_table(&errors.table).under(self.version()),
+            Relation::Sequence(sequence) => Columns::of_table(&sequence.state_table()),
+            Relation::Sink(_) | Relation::Source(_) | Relation::Enum(_) => Columns::open(),
         }
     }
 

@@ -8,8 +8,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Declarations;
 use super::{
-    ExternalTables, Mirror, Obstacles, PinnedColumns, SharedSource, SinkTarget, TableDefinition,
-    ViewDetails,
+    ExternalTables, Mirror, Obstacles, PinnedColumns, SinkTarget, TableDefinition, ViewDetails,
 };
 
 /// The kind of object that a [`TableDefinition`] belongs to.
@@ -21,10 +20,8 @@ pub enum TableKind {
     Plain,
     /// A materialized view. The table has the rows of its served build.
     Materialized(Arc<ViewDetails>),
-    /// A sink. The table has its columns and its checkpoints, but no rows.
+    /// The view of a [`Sink`](super::Sink). The table has its columns and its checkpoints, but no rows.
     Sink { view: Arc<ViewDetails>, target: Arc<SinkTarget> },
-    /// A shared source. The table has its position in the log.
-    Source(SharedSource),
     /// A table of a shared source.
     Mirror(Mirror),
     /// An external catalog. In the job of a view, it has the tables that the view was created with.
@@ -33,10 +30,9 @@ pub enum TableKind {
     ViewOutput(String),
     /// In the job of a sink, the table into which it inserts.
     SinkOutput,
-    /// A sequence. The table has the columns of its state.
-    Sequence(Box<super::Sequence>),
-    /// An enum type, with its labels in their order.
-    Enum(Vec<String>),
+    /// In a query, the state of the sequence with the table's name.
+    #[serde(skip)]
+    SequenceState,
 }
 
 /// The rules for the rows of a table without a connector. Its CREATE statement has them all.

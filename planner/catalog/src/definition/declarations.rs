@@ -7,7 +7,7 @@ use rainstorm_core::connector::upstream::MirroredEnum;
 use rainstorm_core::sql_type::{EnumType, SqlType};
 use serde::{Deserialize, Serialize};
 
-use super::{Column, Sequence, TableDefinition, TableKind};
+use super::{Column, Sequence, TableDefinition};
 use crate::names::short_name;
 
 /// The declarations of a table. The catalog of PostgreSQL shows them, and writes obey some.
@@ -222,11 +222,6 @@ impl TableDefinition {
         }
     }
 
-    /// Returns its labels in their order, if it is an enum type.
-    pub fn enum_labels(&self) -> Option<&[String]> {
-        if let TableKind::Enum(labels) = &self.kind { Some(labels) } else { None }
-    }
-
     /// Returns whether a column stores `jsonb` without the zeros at the end of its numbers.
     pub fn is_trimmed(&self, column: &Column) -> bool {
         column.sql_type == SqlType::Jsonb
@@ -255,7 +250,7 @@ impl TableDefinition {
         declared.unwrap_or_else(|| format!("{}_pkey", short_name(&self.name)))
     }
 
-    /// Returns whether its CREATE statement would be misread without its kind and its declarations.
+    /// Returns whether its CREATE statement would be misread without its declarations.
     pub fn needs_declarations(&self) -> bool {
         let declarations = &self.attributes.declarations;
         let has_own_sequence = |name: &str, own: &Sequence| {
@@ -263,21 +258,11 @@ impl TableDefinition {
                 (&default.file, &default.options) != (&own.file, &own.options)
             })
         };
-        self.kind_of_holder().is_some()
-            || declarations.mentioned().next().is_some()
+        declarations.mentioned().next().is_some()
             || declarations.columns.iter().any(|(name, column)| {
                 column.is_required
                     || column.is_trimmed
                     || column.sequence.as_ref().is_some_and(|own| has_own_sequence(name, own))
             })
-    }
-
-    /// Returns `sequence` or `type` if it holds such an object, and so has no rows of its own.
-    pub fn kind_of_holder(&self) -> Option<&'static str> {
-        match self.kind {
-            TableKind::Sequence(_) => Some("sequence"),
-            TableKind::Enum(_) => Some("type"),
-            _ => None,
-        }
     }
 }

@@ -1,5 +1,7 @@
 //! `ON ERROR SKIP`, and the table `ERRORS(view)`. That table is derived from its view and is never stored.
 
+use std::sync::Arc;
+
 use rainstorm_core::connector::files::MONITOR_INTERVAL;
 use rainstorm_core::connector::options::CHANGELOG_COLUMN;
 use rainstorm_core::connector::timeline::Definition;
@@ -7,6 +9,15 @@ use rainstorm_core::connector::view_errors;
 use rainstorm_core::wording::identifier_sql;
 
 use crate::{Materialization, TableDefinition};
+
+/// `ERRORS(view)`.
+#[derive(Debug, Clone, PartialEq)]
+pub struct ViewErrors {
+    /// The exact name of the materialized view.
+    pub view: String,
+    /// The errors of the served build.
+    pub table: Arc<TableDefinition>,
+}
 
 impl Materialization {
     /// The setting with the number of errors that a view may have. It is 0 once a view has returned to
@@ -32,9 +43,8 @@ impl Materialization {
 
 impl TableDefinition {
     /// Returns the errors of the served build, if it is a materialized view.
-    pub(crate) fn errors(&self) -> Option<Self> {
-        let path =
-            self.options.get("path").filter(|_| self.is_materialized_view() && !self.is_sink())?;
+    pub(crate) fn errors(&self) -> Option<ViewErrors> {
+        let path = self.options.get("path").filter(|_| self.is_materialized_view())?;
         let relation = view_errors::relation_for(&self.name, path)?;
         let mut table = Self::declaring(&relation);
         table.options.insert(CHANGELOG_COLUMN.to_owned(), relation.kind_column?);
@@ -43,7 +53,7 @@ impl TableDefinition {
         table.options.extend(interval.map(|interval| (MONITOR_INTERVAL.to_owned(), interval)));
         table.attributes.predecessor =
             self.predecessor().and_then(|url| view_errors::url_for(&url));
-        Some(table)
+        Some(ViewErrors { view: self.name.clone(), table: Arc::new(table) })
     }
 
     /// Returns the name of the view, if this table has its errors.

@@ -18,7 +18,7 @@ use super::{Draft, ExternalTables, NextLayout, TableDefinition, TableKind, undec
 pub const ROW_ID: &str = "_row_id";
 
 /// A materialized view, as [`Relation::kind`] returns it.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 pub struct MaterializedView {
     /// Its entry in the catalog, with its name and its columns.
     pub table: Arc<TableDefinition>,

@@ -1,47 +1,20 @@
-//! Shared sources and their tables.
+//! The tables of shared sources.
 //!
-//! A source is a schema. Its options belong to a table in that schema which is not listed, and whose
-//! relation on the timeline has the position in the log. Each *generation* of a mirrored table is one copy
-//! of it, with a directory of its own. Generation 0 stands for a table that has no consistent copy yet.
-
-use std::collections::BTreeMap;
+//! Each *generation* of a mirrored table is one copy of it, with a directory of its own. Generation 0 stands
+//! for a table that has no consistent copy yet.
 
 use arrow::datatypes::{DataType, Field};
 use rainstorm_core::connector::files::{ALLOW_EMPTY, DEFAULT_CONNECTOR};
 use rainstorm_core::connector::timeline::DIRECTORY;
 use rainstorm_core::connector::upstream::{ColumnDetails, RemoteName, Selection, Shape};
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, Connector};
-use rainstorm_core::sql_type::SqlType;
 use rainstorm_core::wording::type_sql;
 use serde::{Deserialize, Serialize};
 
 use super::{Column, TableDefinition, TableKind, undeclared};
 
-/// The name of a source's own table within its schema.
-pub(crate) const OWN_TABLE: &str = "(source)";
 /// The columns that the files of a table may have beside its own.
 const RESERVED: [&str; 2] = ["_change", "_sequence"];
-
-/// A shared source.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct SharedSource {
-    /// 32 hexadecimal digits, which tell it from all others.
-    pub id: String,
-    /// The name of its connector.
-    pub connector: String,
-    /// The other options.
-    pub options: BTreeMap<String, String>,
-    /// The number of the table that was added last.
-    pub last_table: u64,
-    /// How often it has been told to begin again, at a new position of the log.
-    pub restarts: u64,
-    /// The tables of the database that it has left out, each with the reason.
-    pub skipped: BTreeMap<String, String>,
-    /// Whether it leaves its database alone, because the cluster was restored from a backup.
-    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
-    pub is_detached: bool,
-}
 
 /// What makes a table the mirror of one in another database.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -132,7 +105,7 @@ impl GenerationId {
 
 impl TableDefinition {
     /// Creates an empty table of Parquet files in the directory of a generation.
-    fn in_directory(name: String, id: &GenerationId) -> Self {
+    pub(super) fn in_directory(name: String, id: &GenerationId) -> Self {
         let options = [("path", &*id.url()), ("format", "parquet"), (ALLOW_EMPTY, "true")];
         Self {
             name,
@@ -141,27 +114,6 @@ impl TableDefinition {
             options: options.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
             ..Self::default()
         }
-    }
-
-    /// Creates the table that holds the source with this name.
-    pub fn of_source(name: &str, source: &SharedSource) -> Self {
-        let id = GenerationId { source: source.id.clone(), table: 0, number: 0 };
-        let mut table = Self::in_directory(format!("{name}.{OWN_TABLE}"), &id);
-        table.columns[0].sql_type = SqlType::Text;
-        table.kind = TableKind::Source(source.clone());
-        table
-    }
-
-    /// Returns the source that it holds, if it does.
-    #[must_use]
-    pub fn shared_source(&self) -> Option<SharedSource> {
-        if let TableKind::Source(source) = &self.kind { Some(source.clone()) } else { None }
-    }
-
-    /// Returns whether it holds a source or a catalog or is a sink, so that it is no table to users.
-    pub fn is_unlisted(&self) -> bool {
-        matches!(self.kind, TableKind::Source(_) | TableKind::Catalog(_) | TableKind::Sink { .. })
-            || self.kind_of_holder().is_some()
     }
 
     /// Returns the table that it mirrors, if it belongs to a source.
@@ -175,10 +127,10 @@ impl TableDefinition {
         self.kind = TableKind::Mirror(mirror.clone());
     }
 
-    /// Returns its served generation, if it holds a source or belongs to one.
+    /// Returns its served generation, if it belongs to a source.
     #[must_use]
     pub fn generation(&self) -> Option<GenerationId> {
-        let is_own = matches!(self.kind, TableKind::Mirror(_) | TableKind::Source(_));
+        let is_own = matches!(self.kind, TableKind::Mirror(_));
         GenerationId::of_url(self.options.get("path").filter(|_| is_own)?)
     }
 

@@ -4,6 +4,7 @@ mod attributes;
 mod column_ids;
 mod declarations;
 pub(crate) mod dropped;
+mod enums;
 pub(crate) mod errors;
 mod external;
 mod layout;
@@ -17,7 +18,9 @@ mod relations;
 mod sequences;
 mod sink_spec;
 mod sinks;
+mod sources;
 mod sql;
+mod stored_form;
 mod table_source;
 mod versions;
 
@@ -46,21 +49,24 @@ pub use self::declarations::{
     ReferentialAction,
 };
 pub use self::dropped::DroppedTable;
+pub use self::enums::EnumDefinition;
+pub use self::errors::ViewErrors;
 pub use self::external::{CATALOG_NAME, CATALOG_TABLE, ExternalCatalog, ExternalTables};
 pub use self::layout::{Layout, NextLayout};
 pub use self::materialized::{
     Materialization, MaterializedView, ROW_ID, RenamedInput, ViewDetails,
 };
 pub use self::metadata::Metadata;
-pub(crate) use self::mirrors::OWN_TABLE;
-pub use self::mirrors::{GenerationId, Mirror, OnError, SharedSource};
+pub use self::mirrors::{GenerationId, Mirror, OnError};
 pub use self::obstacles::{Obstacles, Waiting};
 pub use self::pins::PinnedColumns;
 pub use self::relations::{FunctionDefinition, Relation, RelationKind, ViewDefinition};
-pub use self::sequences::{Sequence, SequenceOptions};
+pub use self::sequences::{Sequence, SequenceDefinition, SequenceOptions};
 pub use self::sink_spec::{lines_sink_of, sink_of, stored_sink_of};
-pub use self::sinks::{AddedColumn, SinkTarget, TargetInstance, convert_for_target};
+pub use self::sinks::{AddedColumn, Sink, SinkTarget, TargetInstance, convert_for_target};
+pub use self::sources::{SharedSource, SourceDefinition};
 pub use self::sql::{default_clauses, metadata_sql, text_sql};
+pub use self::stored_form::{ObjectRecord, StoredForm};
 pub use self::table_source::CatalogTable;
 pub use self::versions::Draft;
 

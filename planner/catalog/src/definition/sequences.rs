@@ -4,15 +4,68 @@
 //! A restart names another file, so it commits and rolls back with the catalog.
 
 use arrow::datatypes::DataType;
+use rainstorm_core::wording::identifier_sql;
 use serde::{Deserialize, Serialize};
 
-use super::{TableDefinition, TableKind};
+use super::stored_form::without_rows;
+use super::{TableDefinition, TableKind, undeclared};
 use crate::names::short_name;
 
 /// The directory with the files of the sequences that belong to no table.
 const DIRECTORY: &str = "sdfs:///tables";
 
-/// A sequence.
+/// The sequence of CREATE SEQUENCE.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct SequenceDefinition {
+    /// The name as declared.
+    pub name: String,
+    pub sequence: Sequence,
+    /// Whether it is dropped when its session ends.
+    pub temporary: bool,
+    pub comment: Option<String>,
+}
+
+impl SequenceDefinition {
+    /// Returns the URL of the file with its next value.
+    pub fn url(&self) -> String {
+        format!("{DIRECTORY}/_sequences/{}", self.sequence.file)
+    }
+
+    /// Returns the table that a query reads under its name.
+    pub fn state_table(&self) -> TableDefinition {
+        let columns = vec![
+            undeclared("last_value", DataType::Int64),
+            undeclared("log_cnt", DataType::Int64),
+            undeclared("is_called", DataType::Boolean),
+        ];
+        TableDefinition {
+            temporary: self.temporary,
+            comment: self.comment.clone(),
+            kind: TableKind::SequenceState,
+            ..without_rows(&self.name, columns)
+        }
+    }
+
+    /// Returns a CREATE statement with its options.
+    pub fn to_sql(&self) -> String {
+        let SequenceOptions { bits, start, increment, min, max, cache, cycles, .. } =
+            self.sequence.options;
+        let of = match bits {
+            16 => "SMALLINT",
+            32 => "INTEGER",
+            _ => "BIGINT",
+        };
+        format!(
+            "CREATE {}SEQUENCE {} AS {of} INCREMENT BY {increment} MINVALUE {min} MAXVALUE {max} \
+             START WITH {start} CACHE {cache}{}",
+            if self.temporary { "TEMPORARY " } else { "" },
+            identifier_sql(&self.name),
+            if cycles { " CYCLE" } else { "" },
+        )
+    }
+}
+
+/// The options and the file of a sequence.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default, deny_unknown_fields)]
 pub struct Sequence {
@@ -94,12 +147,7 @@ impl TableDefinition {
         })
     }
 
-    /// Returns the sequence that it holds, if it is one.
-    pub fn as_sequence(&self) -> Option<&Sequence> {
-        if let TableKind::Sequence(sequence) = &self.kind { Some(sequence) } else { None }
-    }
-
-    /// Returns the URL of the file of the sequence that it holds, or of that of one of its columns.
+    /// Returns the URL of the file of the sequence of one of its columns.
     pub fn url_of(&self, sequence: &Sequence) -> String {
         let directory = self.options.get("path").map_or(DIRECTORY, String::as_str);
         format!("{directory}/_sequences/{}", sequence.file)

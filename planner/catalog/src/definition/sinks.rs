@@ -1,4 +1,4 @@
-//! Sinks. A sink is a materialized view without rows of its own, whose job writes to an external table.
+//! Sinks. The job of a sink is that of a materialized view without rows, and writes to an external table.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -9,7 +9,15 @@ use rainstorm_core::connector::{Connector, named};
 use rainstorm_core::sql_type::{SqlType, map_arrow_leaf};
 use serde::{Deserialize, Serialize};
 
-use super::{Column, TableDefinition, TableKind};
+use super::{Column, MaterializedView, TableDefinition, TableKind};
+
+/// The sink of CREATE SINK.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Sink {
+    pub target: Arc<SinkTarget>,
+    /// The view that has its name, its columns and its builds.
+    pub view: MaterializedView,
+}
 
 /// The external table of a sink. Its columns are those of the sink.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]

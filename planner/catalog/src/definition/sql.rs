@@ -12,7 +12,7 @@ use rainstorm_core::wording::{identifier_sql, type_sql};
 
 use super::{
     Column, ColumnKind, FunctionDefinition, MaterializedView, Metadata, Relation, RelationKind,
-    SinkTarget, TableDefinition, ViewDefinition,
+    Sink, SinkTarget, StoredForm, TableDefinition, ViewDefinition,
 };
 use super::{Index, Uniqueness};
 use crate::syntax::pin::Pin;
@@ -24,12 +24,12 @@ pub fn text_sql(text: &str) -> String {
 }
 
 impl Relation {
-    /// Returns the object's CREATE statement.
+    /// Returns the CREATE statement of its [stored form](Self::stored_form).
     #[must_use]
     pub fn to_sql(&self) -> String {
-        match self {
-            Self::Table(table) => table.to_sql(),
-            Self::View(view) => view.to_sql(),
+        match self.stored_form() {
+            StoredForm::Table(table, _) => table.to_sql(),
+            StoredForm::View(view) => view.to_sql(),
         }
     }
 
@@ -52,6 +52,10 @@ impl Relation {
                 ViewDefinition { query: query.into(), ..(**view).clone() }.to_sql()
             }
             RelationKind::View(view) => view.to_sql(),
+            RelationKind::Sink(sink) => sink.to_sql(),
+            RelationKind::Sequence(sequence) => sequence.to_sql(),
+            RelationKind::Enum(of) => of.to_sql(),
+            RelationKind::Source(_) | RelationKind::Errors(_) => self.to_sql(),
         }
     }
 }
@@ -59,9 +63,6 @@ impl Relation {
 impl MaterializedView {
     fn to_sql(&self) -> String {
         let Self { table, query, record } = self;
-        if let Some(target) = table.sink_target() {
-            return self.sink_sql(target);
-        }
         let names: Vec<_> = table.columns.iter().map(|column| column.name.clone()).collect();
         let (name, names) = (identifier_sql(&table.name), names_sql(&names));
         let comment = table.comment.as_deref().map(text_sql);
@@ -73,12 +74,13 @@ impl MaterializedView {
             record.on_error_sql()
         )
     }
+}
 
-    fn sink_sql(
-        &self,
-        SinkTarget { input, connector, options, key, is_key_declared, .. }: SinkTarget,
-    ) -> String {
-        let (name, from) = (identifier_sql(&self.table.name), crate::relation_sql(&input));
+impl Sink {
+    fn to_sql(&self) -> String {
+        let SinkTarget { input, connector, options, key, is_key_declared, .. } =
+            SinkTarget::clone(&self.target);
+        let (name, from) = (identifier_sql(&self.view.table.name), crate::relation_sql(&input));
         let key = if is_key_declared {
             format!(" PRIMARY KEY ({})", names_sql(&key))
         } else {
@@ -88,7 +90,7 @@ impl MaterializedView {
         let options: Vec<_> = options
             .map(|(key, value)| format!("  {} = {}", text_sql(&key), text_sql(&value)))
             .collect();
-        let (seconds, options) = (self.record.freshness().as_secs_f64(), options.join(",\n"));
+        let (seconds, options) = (self.view.record.freshness().as_secs_f64(), options.join(",\n"));
         format!(
             "CREATE SINK {name} FROM {from}{key} FRESHNESS = INTERVAL '{seconds}' SECOND WITH (\n{options}\n)"
         )

@@ -10,7 +10,7 @@ use sqlparser::ast::{Expr, ObjectNamePart, Visit, VisitMut};
 
 use super::in_namespace;
 use super::{Catalog, Namespace};
-use crate::definition::{Relation, RelationKind};
+use crate::definition::{Materialization, Relation, RelationKind};
 use crate::syntax::tables::{Place, each_table};
 use crate::syntax::visit::visit_expressions;
 
@@ -44,18 +44,22 @@ impl Mention {
 /// reads through plain views.
 pub(crate) fn of_relation(relation: &Relation) -> Vec<Mention> {
     let table = |name: &String| Mention::of(Namespace::Relation, name);
+    let of_view = |record: &Materialization| -> Vec<Mention> {
+        let functions = record.functions.iter().map(|name| Mention::of(Namespace::Function, name));
+        record.relations.iter().map(table).chain(functions).collect()
+    };
     match relation.kind() {
         RelationKind::Table(own) => {
             let options = TABLE_OPTIONS.iter().filter_map(|key| own.options.get(*key));
-            let owner = own.as_sequence().and_then(|sequence| Some(&sequence.owned_by.as_ref()?.0));
-            options.chain(own.attributes.declarations.mentioned()).chain(owner).map(table).collect()
+            options.chain(own.attributes.declarations.mentioned()).map(table).collect()
         }
         RelationKind::View(view) => in_syntax(&*view.query),
-        RelationKind::MaterializedView(view) => {
-            let functions = view.record.functions.iter();
-            let functions = functions.map(|name| Mention::of(Namespace::Function, name));
-            view.record.relations.iter().map(table).chain(functions).collect()
+        RelationKind::MaterializedView(view) => of_view(&view.record),
+        RelationKind::Sink(sink) => of_view(&sink.view.record),
+        RelationKind::Sequence(own) => {
+            own.sequence.owned_by.iter().map(|(owner, _)| table(owner)).collect()
         }
+        RelationKind::Source(_) | RelationKind::Enum(_) | RelationKind::Errors(_) => Vec::new(),
     }
 }
 

@@ -6,7 +6,7 @@ use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
 use rainstorm_core::connector::overlap;
 
 use super::Catalog;
-use crate::definition::Relation;
+use crate::definition::{Relation, TableDefinition};
 
 impl Catalog {
     /// Returns the name of a table or view that may read or write a directory whose name is unique.
@@ -25,13 +25,15 @@ impl Catalog {
                 !other.is_empty() && other != name && other.bytes().all(is_plain)
             })
         };
+        let uses_files = |table: &TableDefinition| {
+            table.options.get("path").is_some_and(|path| !is_other_directory(path))
+                && overlap(DEFAULT_CONNECTOR, &table.options, &at)
+                || table.materialized_query().is_some_and(|query| query.contains(name))
+        };
         let uses = |relation: &&Relation| match relation {
-            Relation::Table(table) => {
-                table.options.get("path").is_some_and(|path| !is_other_directory(path))
-                    && overlap(DEFAULT_CONNECTOR, &table.options, &at)
-                    || table.materialized_query().is_some_and(|query| query.contains(name))
-            }
             Relation::View(view) => view.query_sql.contains(name),
+            Relation::Source(source) => uses_files(&source.position_table()),
+            other => other.table().is_some_and(|table| uses_files(table)),
         };
         let unreadable = || self.unreadable().find(|it| it.sql.contains(name));
         self.relations()

@@ -24,7 +24,7 @@ pub use self::grants::{Access, DefaultGrants, EVERYONE, Grants};
 pub use self::inherited::Inherited;
 pub use self::privilege::Privilege;
 pub use self::rebase::Conflict;
-use crate::definition::{FunctionDefinition, Relation};
+use crate::definition::{FunctionDefinition, Relation, TableDefinition};
 
 /// Evaluates an expression with the entries of a namespace, whose types differ.
 macro_rules! in_namespace {
@@ -217,9 +217,15 @@ impl Catalog {
 
     /// Adds a table or view, replacing any that has exactly the same name.
     pub fn put_relation(&mut self, relation: Relation) {
+        debug_assert!(!matches!(&relation, Relation::Table(table) if table.is_sink()));
         self.remove_unreadable(ObjectKind::Table, relation.name());
         let (name, mentions) = (relation.name().to_owned(), dependencies::of_relation(&relation));
         self.relations.put(&mut self.next, &name, relation, mentions);
+    }
+
+    /// Adds a table, or the materialized view or sink that it belongs to.
+    pub fn put_table(&mut self, table: impl Into<Arc<TableDefinition>>) {
+        self.put_relation(Relation::from(table.into()));
     }
 
     /// Replaces the table or view that has exactly this name with one that may have another.
@@ -281,5 +287,5 @@ impl Catalog {
 /// Returns the errors of a materialized view.
 fn errors_in(entry: &entries::Entry<Relation>) -> Option<&Relation> {
     let Relation::Table(view) = &*entry.value else { return None };
-    entry.derived.get_or_init(|| Some(Relation::Table(Arc::new(view.errors()?)))).as_ref()
+    entry.derived.get_or_init(|| Some(Relation::Errors(Arc::new(view.errors()?)))).as_ref()
 }

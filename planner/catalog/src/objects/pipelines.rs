@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::{Catalog, Namespace};
 use crate::definition::{
-    Materialization, MaterializedView, OWN_TABLE, Relation, TableDefinition, TableKind,
+    Materialization, MaterializedView, Relation, SourceDefinition, TableDefinition,
 };
 
 impl Catalog {
@@ -29,13 +29,10 @@ impl Catalog {
         candidates.filter(uses).collect()
     }
 
-    /// Finds a table by its exact name.
+    /// Finds the [table](Relation::table) of the object with exactly this name.
     #[must_use]
     pub fn exact_table(&self, name: &str) -> Option<&Arc<TableDefinition>> {
-        match self.exact_relation(name)? {
-            Relation::Table(table) => Some(table),
-            Relation::View(_) => None,
-        }
+        self.exact_relation(name)?.table()
     }
 
     /// Returns the view that a draft is to replace, unless that has been dropped or replaced.
@@ -56,54 +53,47 @@ impl Catalog {
         tables.find_map(|table| table.attributes.obstacles.of_build(view))
     }
 
-    /// Returns its tables and materialized views.
+    /// Returns the [tables](Relation::table) of its objects.
     pub fn tables(&self) -> impl Iterator<Item = &Arc<TableDefinition>> {
-        self.relations().filter_map(|relation| match relation {
-            Relation::Table(table) => Some(table),
-            Relation::View(_) => None,
-        })
+        self.relations().filter_map(Relation::table)
     }
 
-    /// Returns the table that holds the source with this name.
-    pub fn source_named(&self, name: &str) -> Option<&Arc<TableDefinition>> {
-        self.exact_table(&format!("{}.{OWN_TABLE}", self.schema(name)?))
+    /// Returns its sources, sorted by name.
+    pub fn sources(&self) -> impl Iterator<Item = &SourceDefinition> {
+        self.relations().filter_map(Relation::as_source)
     }
 
-    /// Returns the table that holds the source with this id.
+    pub fn source_named(&self, name: &str) -> Option<&SourceDefinition> {
+        self.exact_relation(&SourceDefinition::entry_of(self.schema(name)?))?.as_source()
+    }
+
     #[must_use]
-    pub fn source_with_id(&self, id: &str) -> Option<&Arc<TableDefinition>> {
-        self.tables()
-            .find(|table| table.generation().is_some_and(|it| it.source == id && it.table == 0))
+    pub fn source_with_id(&self, id: &str) -> Option<&SourceDefinition> {
+        self.sources().find(|source| source.record.id == id)
+    }
+
+    /// Adds a source, replacing any that has the same name.
+    pub fn put_source(&mut self, source: SourceDefinition) {
+        self.put_relation(Relation::Source(Arc::new(source)));
     }
 
     /// Removes a source with its tables, and its schema unless that has other objects.
     pub fn remove_source(&mut self, id: &str) {
-        let Some(own) = self.source_with_id(id).cloned() else { return };
-        let tables: Vec<_> = self.tables_of_source(id).chain([&own]).cloned().collect();
-        let schema = self.name_of_source(&own).to_owned();
-        for table in tables {
+        let Some(source) = self.source_with_id(id).cloned() else { return };
+        for table in self.tables_of_source(id).cloned().collect::<Vec<_>>() {
             self.remove_exact_relation(&table.name);
         }
-        if self.relations_in(&schema).is_empty() {
-            self.remove_exact(Namespace::Schema, &schema);
+        self.remove_exact_relation(source.entry());
+        if self.relations_in(source.name()).is_empty() {
+            self.remove_exact(Namespace::Schema, source.name());
         }
     }
 
     /// Makes the source with this id leave its database alone, until it is refreshed or its options are set.
     pub fn detach_source(&mut self, id: &str) {
-        let Some(mut own) = self.source_with_id(id).map(|own| TableDefinition::clone(own)) else {
-            return;
-        };
-        if let TableKind::Source(source) = &mut own.kind {
-            source.is_detached = true;
-        }
-        self.put_relation(Relation::Table(Arc::new(own)));
-    }
-
-    /// Returns the name of the source that a table holds.
-    #[must_use]
-    pub fn name_of_source<'a>(&self, table: &'a TableDefinition) -> &'a str {
-        self.split(&table.name).0
+        let Some(mut source) = self.source_with_id(id).cloned() else { return };
+        source.record.is_detached = true;
+        self.put_source(source);
     }
 
     /// Returns the tables that belong to the source with this id.
@@ -111,8 +101,6 @@ impl Catalog {
         &'a self,
         id: &'a str,
     ) -> impl Iterator<Item = &'a Arc<TableDefinition>> {
-        self.tables().filter(move |table| {
-            table.generation().is_some_and(|it| it.source == id && it.table > 0)
-        })
+        self.tables().filter(move |table| table.generation().is_some_and(|own| own.source == id))
     }
 }

@@ -61,7 +61,7 @@ impl Materialization {
             sink.show_added(view, &mut used);
             let target = sink.table_of(view);
             let insert = format!("INSERT INTO {} {}", identifier_sql(&target.name), self.select);
-            used.put_relation(Relation::Table(Arc::new(target)));
+            used.put_table(target);
             return (used, insert);
         }
         let newest = view.with_materialization(&Self { served: Some(self.build), ..self.clone() });
@@ -70,7 +70,7 @@ impl Materialization {
         let insert = format!("INSERT INTO {} {select}", identifier_sql(&name));
         let mut target = TableDefinition { name, ..newest.stored().without_attributes() };
         adapt_target(&mut target);
-        used.put_relation(Relation::Table(Arc::new(target)));
+        used.put_table(target);
         (used, insert)
     }
 
@@ -84,7 +84,7 @@ impl Materialization {
         let mut views =
             self.relations.iter().filter_map(|name| match catalog.exact_relation(name)? {
                 Relation::View(view) => Some(&view.query_sql),
-                Relation::Table(_) => None,
+                _ => None,
             });
         !table.is_ticked()
             || table.has_versions()
@@ -101,7 +101,7 @@ impl Materialization {
             if let Some(&removal) = removals.get(name) {
                 ScanRequest::update(options, |scan| scan.last_removal = Some(removal));
             }
-            catalog.put_relation(Relation::Table(table));
+            catalog.put_table(table);
         }
     }
 }
@@ -209,7 +209,7 @@ impl TableDefinition {
             table.adopt_watermark(later);
             if table != **earlier {
                 has_changed = true;
-                updated.put_relation(Relation::Table(Arc::new(table)));
+                updated.put_table(table);
             }
         }
         has_changed.then_some(updated)
@@ -229,7 +229,7 @@ impl SinkTarget {
                 .map(|own| self.input_column(&own.name).to_owned())
                 .collect();
             Arc::make_mut(&mut input).attributes.visible_columns = Some(names);
-            definitions.put_relation(Relation::Table(input));
+            definitions.put_table(input);
         }
     }
 
@@ -240,7 +240,7 @@ impl SinkTarget {
                 definitions.exact_table(name).filter(|it| it.is_ticked() && !it.is_mutable());
             if let Some(mut table) = table.cloned() {
                 Arc::make_mut(&mut table).attributes.is_mutable = true;
-                definitions.put_relation(Relation::Table(table));
+                definitions.put_table(table);
             }
         }
     }
@@ -259,7 +259,7 @@ impl Catalog {
             let pins = std::mem::take(&mut table.attributes.pins);
             let pin = pins.into_iter().find(|pin| pin.views.contains(&view.id));
             table.attributes.visible_columns = pin.map(|pin| pin.columns);
-            self.put_relation(Relation::Table(Arc::new(table)));
+            self.put_table(table);
         }
     }
 

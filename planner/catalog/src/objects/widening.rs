@@ -137,7 +137,7 @@ impl Catalog {
                 let Some(table) = widened.or(retyped.map(Arc::unwrap_or_clone)) else { continue };
                 let continues = !is_rebuilt;
                 outdated.extend(table.options.get("path").filter(|_| continues).cloned());
-                self.put_relation(Relation::Table(Arc::new(table)));
+                self.put_table(table);
             }
         }
         outdated

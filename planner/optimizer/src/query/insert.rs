@@ -95,7 +95,7 @@ impl BoundInsert {
             privileges::check_external(name.span)?;
         }
         if let Some(table) = infer::external_table(&session, name, &[])? {
-            session.to_mut().temporary.put_relation(Relation::Table(Arc::new(table)));
+            session.to_mut().temporary.put_table(table);
         }
         let context = QueryContext { session: &session, ..context };
         let insert = resolve_insert(context, insert)?;

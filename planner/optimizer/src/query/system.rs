@@ -14,7 +14,7 @@ use rainstorm_binder::system_tables::system_tables;
 use rainstorm_binder::walk::any_node;
 use rainstorm_catalog::{
     Catalog, CatalogTable, Constraints, DATABASE, Namespace, PUBLIC, Relation, RelationKind,
-    SYSTEM_SCHEMAS, TableDefinition,
+    SYSTEM_SCHEMAS, StoredForm, TableDefinition,
 };
 use rainstorm_functions::Registry;
 use rainstorm_parser::parse::names::qualified_text;
@@ -156,12 +156,12 @@ fn relations(session: &Session) -> impl Iterator<Item = Named<'_>> {
 /// Returns the query of a view. With `qualifies`, all its tables have their schemas.
 pub fn query_of(session: &Session, relation: &Relation, qualifies: bool) -> Option<String> {
     let (mut sql, is_postgres) = match relation.kind() {
-        RelationKind::Table(_) => return None,
         RelationKind::View(view) => (view.query_sql.clone(), view.is_postgres()),
         RelationKind::MaterializedView(view) => (
             view.query.clone(),
             rainstorm_parser::settings::Settings::is_postgres_view(&view.record.settings),
         ),
+        _ => return None,
     };
     if qualifies {
         let is_shared = |name: &str| session.relation(name).is_some_and(|it| !it.is_temporary());
@@ -177,9 +177,9 @@ fn kind(schema: &str, relation: &Relation) -> &'static str {
     match relation.kind() {
         _ if SYSTEM_SCHEMAS.contains(&schema) => "SYSTEM VIEW",
         RelationKind::Table(table) if table.temporary => "LOCAL TEMPORARY",
-        RelationKind::Table(_) => "BASE TABLE",
         RelationKind::MaterializedView(_) => "MATERIALIZED VIEW",
         RelationKind::View(_) => "VIEW",
+        _ => "BASE TABLE",
     }
 }
 
@@ -193,8 +193,8 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
         query_of(session, relation, !SearchPath::of(session, None).is_public()),
         relation.is_temporary(),
     );
-    match relation {
-        Relation::Table(table) => {
+    match relation.stored_form() {
+        StoredForm::Table(table, _) => {
             let table = table.seen_with(context.semantics());
             let is_system = SYSTEM_SCHEMAS.contains(&schema);
             let kind = if is_system { "system view" } else { relation.kind().name() };
@@ -232,8 +232,8 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
                 table.mirror().map(|_| schema)
             ])
         }
-        Relation::View(view) => {
-            let bound = view_schema(context, view, Span::empty()).ok();
+        StoredForm::View(view) => {
+            let bound = view_schema(context, &view, Span::empty()).ok();
             let fields = bound.iter().flat_map(|bound| bound.fields().iter());
             let columns: Vec<_> = fields.map(|field| described_column(field, None)).collect();
             let (comment, none) = (&view.comment, Value::Null);
@@ -291,6 +291,7 @@ fn columns(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> Ve
                 })
                 .collect()
         }
+        _ => Vec::new(),
     }
 }
 

@@ -4,7 +4,7 @@ use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::Duration;
 
-use rainstorm_catalog::{Sequence, SequenceOptions, TableDefinition};
+use rainstorm_catalog::{Sequence, SequenceDefinition, SequenceOptions, TableDefinition};
 use rainstorm_core::connector::timeline::Definition;
 use serde::{Deserialize, Serialize};
 use sqlparser::tokenizer::Span;
@@ -157,7 +157,12 @@ pub struct SequenceFile {
 }
 
 impl SequenceFile {
-    /// Describes the sequence that a table holds, or that of one of its columns.
+    /// Describes the sequence of CREATE SEQUENCE.
+    pub fn of_named(own: &SequenceDefinition) -> Self {
+        Self { name: own.name.clone(), url: own.url(), options: own.sequence.options }
+    }
+
+    /// Describes the sequence of one of a table's columns.
     pub fn of(table: &TableDefinition, sequence: &Sequence) -> Self {
         let name = if sequence.name.is_empty() { &table.name } else { &sequence.name };
         Self { name: name.clone(), url: table.url_of(sequence), options: sequence.options }

@@ -90,5 +90,5 @@ pub fn table_oid(table: &TableDefinition) -> Option<i64> {
 
 /// Returns whether the rows of a table are made for each statement.
 pub fn is_virtual(table: &TableDefinition) -> bool {
-    entry_of(table).is_some() || table.as_sequence().is_some()
+    entry_of(table).is_some() || table.kind == rainstorm_catalog::TableKind::SequenceState
 }

@@ -90,7 +90,7 @@ impl Definer<'_> {
             } else {
                 change.materialized(&seen, &view).ok_or_else(|| refused(&view.table.name))?
             };
-            session.catalog.put_relation(Relation::Table(Arc::new(followed)));
+            session.catalog.put_table(followed);
         }
         Ok(())
     }
@@ -190,7 +190,7 @@ impl Change<'_> {
         new.rename_columns(&NewNames::from([(from.clone(), self.name.to.clone())]));
         let with = |session: &Session, table: TableDefinition| {
             let mut session = session.clone();
-            layer(&mut session, self.is_temporary).put_relation(Relation::Table(Arc::new(table)));
+            layer(&mut session, self.is_temporary).put_table(table);
             session
         };
         [with(before, old), with(after, new)]

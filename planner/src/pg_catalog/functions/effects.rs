@@ -1,6 +1,6 @@
 //! The functions of sequences and of advisory locks.
 
-use rainstorm_catalog::{Privilege, TableDefinition, full_name};
+use rainstorm_catalog::{Privilege, full_name};
 use rainstorm_parser::error::SqlErrorCode;
 
 use super::{Body, Call, Result, describe, error};
@@ -27,8 +27,8 @@ pub(super) const BODIES: &[(&str, Body)] = &[
     ("pg_advisory_unlock_all", |call| call.host().map(|host| host.unlock(None)).map(|_| "".into())),
 ];
 
-/// Returns the sequence of the first argument, and the table that holds it or has it for a column.
-fn sequence<'a>(call: &Call<'a>) -> Result<(&'a TableDefinition, SequenceFile)> {
+/// Returns the sequence of the first argument, and the exact name of the object that has its grants.
+fn sequence<'a>(call: &Call<'a>) -> Result<(&'a str, SequenceFile)> {
     // Most calls name a sequence of its own, which is found without listing all objects.
     let by_name = || {
         let (parts, session) = (parse_name(call.get(0).text()?)?, &call.snapshot.session);
@@ -37,16 +37,16 @@ fn sequence<'a>(call: &Call<'a>) -> Result<(&'a TableDefinition, SequenceFile)> 
             [name] => full_name(call.snapshot.path().first()?, name),
             _ => return None,
         };
-        let table = session.table(&name)?;
-        Some((&**table, SequenceFile::of(table, table.as_sequence()?)))
+        let own = session.relation(&name)?.as_sequence()?;
+        Some((own.name.as_str(), SequenceFile::of_named(own)))
     };
     if let Some(found) = by_name() {
         return Ok(found);
     }
     let oid = describe::relation(call, 0)?;
     let found = call.objects().owner_of(oid).and_then(|object| {
-        let (table, own) = (object.table()?, object.sequences.iter().find(|own| own.oid == oid)?);
-        Some((&**table, SequenceFile::of(table, &own.definition)))
+        let own = object.sequences.iter().find(|own| own.oid == oid)?;
+        Some((object.relation.name(), object.file_of(own)?))
     });
     found.ok_or_else(|| {
         let name = call.objects().shown_name(oid).unwrap_or_else(|| oid.to_string());
@@ -57,7 +57,7 @@ fn sequence<'a>(call: &Call<'a>) -> Result<(&'a TableDefinition, SequenceFile)> 
 /// Returns the sequence of the first argument, if the statement may change it. `privilege` is INSERT to take a
 /// value, and UPDATE to set one.
 fn changed(call: &Call<'_>, privilege: Privilege) -> Result<SequenceFile> {
-    let (table, file) = sequence(call)?;
+    let (object, file) = sequence(call)?;
     let (session, holder) = (&call.snapshot.session, &call.snapshot.holder);
     if session.settings.is_read_only() {
         return Err(error(
@@ -66,16 +66,16 @@ fn changed(call: &Call<'_>, privilege: Privilege) -> Result<SequenceFile> {
         ));
     }
     if privilege == Privilege::Insert {
-        holder.check_nextval(&table.name)?;
+        holder.check_nextval(object)?;
     } else {
-        holder.check(&table.name, privilege)?;
+        holder.check(object, privilege)?;
     }
     Ok(file)
 }
 
 fn state(call: &Call<'_>) -> Result<(i64, bool)> {
-    let (table, file) = sequence(call)?;
-    call.snapshot.holder.check(&table.name, Privilege::Select)?;
+    let (object, file) = sequence(call)?;
+    call.snapshot.holder.check(object, Privilege::Select)?;
     Ok(call.host()?.state(&file)?)
 }
 

@@ -23,7 +23,7 @@ mod standard;
 pub(super) mod types;
 
 use rainstorm_binder::context::QueryContext;
-use rainstorm_catalog::TableDefinition;
+use rainstorm_catalog::{Relation, TableDefinition, TableKind};
 use rainstorm_parser::error::SqlError;
 
 use super::objects::{Class, Object, Objects};
@@ -87,9 +87,11 @@ pub(super) fn of_table(
     table: &TableDefinition,
     request: &Request<'_>,
 ) -> Result<Vec<Row>, SqlError> {
-    if let Some(sequence) = table.as_sequence() {
+    if table.kind == TableKind::SequenceState
+        && let Some(Relation::Sequence(sequence)) = request.context.session.relation(&table.name)
+    {
         let (last_value, is_called) =
-            request.snapshot.host()?.state(&SequenceFile::of(table, sequence))?;
+            request.snapshot.host()?.state(&SequenceFile::of_named(sequence))?;
         return Ok(vec![row![last_value = last_value, log_cnt = 0, is_called = is_called]]);
     }
     let rows = match table.name.split_once('.').unwrap_or_default() {

@@ -209,6 +209,9 @@ impl Object {
                 .into_iter()
                 .chain(table.visible_columns().into_iter().map(|column| &column.comment))
                 .collect(),
+            Relation::Sequence(sequence) => vec![&sequence.comment],
+            Relation::Enum(of) => vec![&of.comment],
+            Relation::Sink(_) | Relation::Source(_) | Relation::Errors(_) => Vec::new(),
         };
         all.into_iter()
             .enumerate()
@@ -405,9 +408,8 @@ pub(super) fn sequence_states(request: &Request<'_>) -> Result<Vec<Row>, SqlErro
         request.sequences().filter(|(_, sequence)| request.allows("sequencename", &sequence.name));
     let rows = wanted.map(|(object, sequence)| {
         let mut last_value = None;
-        if let Some(table) = object.table().filter(|_| request.wants("last_value")) {
-            let (last, is_called) =
-                request.snapshot.host()?.state(&SequenceFile::of(table, &sequence.definition))?;
+        if let Some(file) = object.file_of(sequence).filter(|_| request.wants("last_value")) {
+            let (last, is_called) = request.snapshot.host()?.state(&file)?;
             last_value = is_called.then_some(last);
         }
         let options = sequence.definition.options;

@@ -88,7 +88,7 @@ pub(super) fn types(request: &Request<'_>) -> Vec<Row> {
 
 pub(super) fn labels(request: &Request<'_>) -> Vec<Row> {
     let rows = request.of_class(Class::Enum).flat_map(|of| {
-        let labels = of.table().and_then(|table| table.enum_labels()).unwrap_or_default();
+        let labels = of.relation.as_enum().into_iter().flat_map(|of| &of.labels);
         (1_i64..).zip(labels).map(|(position, label)| {
             row![
                 oid = hashed_oid(of.oid, label),

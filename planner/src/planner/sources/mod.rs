@@ -8,7 +8,9 @@ use std::sync::Arc;
 use rainstorm_base::ids::unique_id;
 use rainstorm_binder::infer;
 use rainstorm_binder::table_options::check_unmasked;
-use rainstorm_catalog::{GenerationId, Mirror, Relation, SharedSource, TableDefinition};
+use rainstorm_catalog::{
+    GenerationId, Mirror, Relation, SharedSource, SourceDefinition, TableDefinition,
+};
 use rainstorm_core::connector::upstream::{Listed, RemoteName};
 use rainstorm_core::connector::{ConnectorContext, named};
 use rainstorm_core::option::OptionSubject;
@@ -86,9 +88,10 @@ impl ScriptPlanner<'_> {
         command: &SourceCommand,
     ) -> Result<(), SqlErrors> {
         let (TableName { name, if_exists }, catalog) = (name, &self.session.catalog);
-        let found = catalog.source_named(&name.value).and_then(|table| {
-            let (name, span) = (catalog.name_of_source(table).to_owned(), name.span);
-            Some(Source { name, span, record: table.shared_source()? })
+        let found = catalog.source_named(&name.value).map(|source| Source {
+            name: source.name().to_owned(),
+            span: name.span,
+            record: source.record.clone(),
         });
         let message = match (found, command) {
             (Some(source), SourceCommand::Create { if_not_exists: true, .. }) => {
@@ -205,7 +208,7 @@ impl ScriptPlanner<'_> {
                     source.record.last_table += 1;
                     source.record.skipped.remove(&remote.to_string());
                     awaited.push((source.record.last_table, 1));
-                    self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
+                    self.session.catalog.put_table(table);
                     known.push(remote);
                 }
                 (Err(reason), Some(written)) => {
@@ -287,14 +290,13 @@ impl ScriptPlanner<'_> {
         }
         mirror.newest += 1;
         table.set_mirror(&mirror);
-        self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
+        self.session.catalog.put_table(table);
         self.put_source(source, vec![(id.table, mirror.newest)], false);
         Ok(format!("source {} altered", source.name))
     }
 
     fn put_source(&mut self, source: &Source, awaited: Vec<(u64, u64)>, is_new: bool) {
-        let table = TableDefinition::of_source(&source.name, &source.record);
-        self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
+        self.session.catalog.put_source(SourceDefinition::new(&source.name, source.record.clone()));
         self.push(Step::Pipeline(PipelineStep::Source {
             id: source.record.id.clone(),
             awaited,
@@ -310,7 +312,7 @@ impl ScriptPlanner<'_> {
         let names = [format!("{}.{}", source.name, name.value), name.value.clone()];
         let tables = names.iter().filter_map(|name| self.session.table(name));
         let mut tables = tables.filter_map(|table| Some((Arc::clone(table), table.generation()?)));
-        tables.find(|(_, id)| id.source == source.record.id && id.table > 0).ok_or_else(|| {
+        tables.find(|(_, id)| id.source == source.record.id).ok_or_else(|| {
             let message = format!("source '{}' has no table '{}'", source.name, name.value);
             SqlError::at(SqlErrorCode::UnknownTable, name.span, message)
         })
@@ -360,7 +362,7 @@ impl ScriptPlanner<'_> {
             mirror.newest += 1;
             table.set_mirror(&mirror);
             awaited.push((id.table, mirror.newest));
-            self.session.catalog.put_relation(Relation::Table(Arc::new(table)));
+            self.session.catalog.put_table(table);
         }
         self.put_source(&source, awaited, false);
         Ok(format!("source {} refreshed", source.name))

@@ -201,7 +201,7 @@ impl ScriptPlanner<'_> {
         let verification = sink.table.sink_verification();
         let verification = verification.ok_or_else(|| internal("a sink cannot be read back"))?;
         let compared = as_compared(&table, verification);
-        session.catalog.put_relation(Relation::Table(Arc::new(compared.clone())));
+        session.catalog.put_table(compared.clone());
         session.settings = Settings::for_batch_of_view(&[].into()).map_err(SqlError::from)?;
         let select = |from: &str| format!("SELECT {} FROM {from}", list(&table));
         let stored = if sink.table.is_sink_of_documents() {

@@ -170,12 +170,9 @@ impl Ingest {
 /// Returns the name and the settings of the table of each log. If several tables share a log, the
 /// longest retention applies.
 fn tables_of(catalog: &Catalog) -> BTreeMap<String, (String, LogSettings)> {
-    let tables = catalog.relations().filter_map(|relation| match relation {
-        Relation::Table(table) => {
-            let log = LogSettings::of(&table.connector, &table.options);
-            Some((table.name.clone(), log.or_else(|| key_log_of(catalog, table))?))
-        }
-        Relation::View(_) => None,
+    let tables = catalog.tables().filter_map(|table| {
+        let log = LogSettings::of(&table.connector, &table.options);
+        Some((table.name.clone(), log.or_else(|| key_log_of(catalog, table))?))
     });
     let mut tables: Vec<_> = tables.collect();
     tables.sort_by_key(|(_, settings)| settings.retention);

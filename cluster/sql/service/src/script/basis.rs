@@ -74,9 +74,8 @@ impl Basis {
             // A view may be used through another, and a unique index also restricts the tables that share its rows.
             Namespace::Relation => {
                 self.names.iter().any(|it| it.eq_ignore_ascii_case(last_part(name)))
-                    || matches!(catalog.exact_relation(name), Some(Relation::View(_)))
                     // A plan has the labels of the enums of its columns.
-                    || catalog.exact_table(name).is_some_and(|table| table.enum_labels().is_some())
+                    || matches!(catalog.exact_relation(name), Some(Relation::View(_) | Relation::Enum(_)))
                     || snapshot
                         .catalog
                         .exact_table(name)

@@ -89,11 +89,8 @@ pub(super) fn names_in<'a>(
     catalog: &'a Catalog,
     relations: impl Iterator<Item = &'a Relation>,
 ) -> BTreeSet<String> {
-    let tables = relations.filter_map(|relation| match relation {
-        Relation::Table(table) => Some(table),
-        Relation::View(_) => None,
-    });
-    let tables: Vec<_> = tables.collect();
+    let relations: Vec<_> = relations.collect();
+    let tables: Vec<_> = relations.iter().filter_map(|relation| relation.table()).collect();
     let paths = tables.iter().filter_map(|table| table.options.get("path").map(String::as_str));
     let strings = catalog.unreadable().flat_map(|definition| definition.sql.split('\''));
     let logs = paths.chain(strings).filter(|path| path.starts_with(http::DIRECTORY));
@@ -104,7 +101,6 @@ pub(super) fn names_in<'a>(
         .flat_map(|definition| definition.sql.split('\''))
         .filter_map(|path| Some(path.strip_prefix(&builds)?.rsplit_once('-')?.0));
     let views = tables.iter().filter_map(|table| table.view_id());
-    let sources = tables.iter().filter_map(|table| table.generation()).filter(|id| id.table == 0);
-    let sources = sources.map(|id| id.source);
+    let sources = relations.iter().filter_map(|found| Some(found.as_source()?.record.id.clone()));
     logs.chain(unreadable_views).chain(views).map(str::to_owned).chain(sources).collect()
 }

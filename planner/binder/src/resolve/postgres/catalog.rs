@@ -118,9 +118,9 @@ impl Resolver<'_> {
         let Some(written) = string(named) else { return };
         let session = self.context.session;
         match parse_name(written).and_then(|parts| session.named_relation(&parts)) {
-            Some(Relation::Table(table)) if table.as_sequence().is_some() => {
-                self.sequences.push(table.name.clone());
-                *argument = text(&sequence_name(&session.catalog, &table.name));
+            Some(Relation::Sequence(sequence)) => {
+                self.sequences.push(sequence.name.clone());
+                *argument = text(&sequence_name(&session.catalog, &sequence.name));
             }
             _ => {
                 let error = SqlError::at(

@@ -7,7 +7,7 @@
 //!
 //! Only that, and a cast, makes a materialized view depend on the type.
 
-use rainstorm_catalog::{Relation, TableDefinition, text_sql};
+use rainstorm_catalog::{Relation, text_sql};
 use rainstorm_core::postgres::array;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, unsupported};
 use sqlparser::ast::{DataType as TypeName, Expr, ObjectNamePart, Spanned};
@@ -23,7 +23,8 @@ use crate::resolve::types::named_type;
 use rainstorm_core::sql_type::{EnumType, SqlType};
 
 fn labels_sql(session: &Session, of: &EnumType) -> Result<String, SqlError> {
-    let labels = of.labels.as_deref().or_else(|| session.table(&of.name)?.enum_labels());
+    let labels =
+        of.labels.as_deref().or_else(|| Some(&session.relation(&of.name)?.as_enum()?.labels[..]));
     let labels = labels.ok_or_else(|| {
         let message = format!("there is no type '{}'", of.name);
         SqlError::at(SqlErrorCode::UnknownObject, Span::empty(), message)
@@ -58,9 +59,7 @@ impl Resolver<'_> {
         match (!is_built_in)
             .then(|| self.context.session.named_relation(&parts.collect::<Vec<_>>()))??
         {
-            Relation::Table(table) if table.enum_labels().is_some() => {
-                Some(SqlType::of_enum(&table.name))
-            }
+            Relation::Enum(of) => Some(SqlType::of_enum(&of.name)),
             _ => None,
         }
     }
@@ -139,8 +138,8 @@ impl Resolver<'_> {
         }
         let name = &of.name;
         // Unlike a lookup by name, this adds no dependency.
-        let definition = self.context.session.layers().find_map(|layer| layer.exact_table(name));
-        let labels = definition.map(AsRef::as_ref).and_then(TableDefinition::enum_labels);
+        let definition = self.context.session.layers().find_map(|layer| layer.exact_relation(name));
+        let labels = definition.and_then(Relation::as_enum).map(|of| &of.labels);
         if labels.is_some_and(|labels| !crate::samples::require_one_of(label, labels)) {
             let message = format!("invalid input value for enum {name}: '{label:.100}'");
             self.errors.push(SqlError::at(SqlErrorCode::InvalidValue, span, message));

@@ -64,7 +64,7 @@ pub(super) fn add_transient(
         && let Some(mut added) = session.temporary.exact_table(rows.name()).cloned()
     {
         Arc::make_mut(&mut added).attributes.stored.clone_from(&table.attributes.stored);
-        session.temporary.put_relation(Relation::Table(added));
+        session.temporary.put_table(added);
     }
 }
 
@@ -79,7 +79,7 @@ pub(super) fn add_rows(
         column.nullable = true;
     }
     let options = [("path", url), ("format", "parquet"), (DIALECT, dialect.name())];
-    session.temporary.put_relation(Relation::Table(Arc::new(TableDefinition {
+    session.temporary.put_table(TableDefinition {
         name: name.to_owned(),
         columns,
         watermark: None,
@@ -89,7 +89,7 @@ pub(super) fn add_rows(
         options: options.map(|(key, value)| (key.to_owned(), value.to_owned())).into(),
         temporary: true,
         ..TableDefinition::default()
-    })));
+    });
 }
 
 /// Returns each column that SET assigns, in its declared spelling, with its unresolved value.

@@ -1,7 +1,7 @@
 //! The rows of `rainstorm.pipelines`.
 
 use rainstorm_base::time::TimestampMs;
-use rainstorm_catalog::{Namespace, TableDefinition, TableKind};
+use rainstorm_catalog::{Namespace, Relation};
 use rainstorm_core::Result;
 use rainstorm_pipelines::status::{Verification, Warning};
 
@@ -31,18 +31,17 @@ impl Pipelines {
     /// Returns the last VERIFY of each pipeline that has had one, with its name and its kind.
     pub(crate) async fn verifications(&self) -> Result<Vec<(String, &'static str, Verification)>> {
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
-        let pipelines = catalog.tables().filter(|table| {
-            table.is_materialized_view() || matches!(table.kind, TableKind::Source(_))
-        });
         let mut verifications = Vec::new();
-        for table in pipelines.collect::<Vec<_>>() {
-            let Some(object) = catalog.id(Namespace::Relation, &table.name) else { continue };
-            let Some(last) = self.statuses.get(object).await.verification() else { continue };
-            let (name, kind) = if table.is_materialized_view() {
-                (&*table.name, table.kind_of_view())
-            } else {
-                (catalog.name_of_source(table), "source")
+        for relation in catalog.relations().collect::<Vec<_>>() {
+            let (name, kind) = match (relation, relation.table()) {
+                (Relation::Source(source), _) => (source.name(), "source"),
+                (_, Some(view)) if view.is_materialized_view() => {
+                    (&*view.name, view.kind_of_view())
+                }
+                _ => continue,
             };
+            let Some(object) = catalog.id(Namespace::Relation, relation.name()) else { continue };
+            let Some(last) = self.statuses.get(object).await.verification() else { continue };
             verifications.push((name.to_owned(), kind, last));
         }
         Ok(verifications)
@@ -63,17 +62,20 @@ impl Pipelines {
                 verification: None,
             })
             .collect();
-        let tables: Vec<&TableDefinition> = catalog.tables().map(AsRef::as_ref).collect();
-        for table in tables {
-            let (name, kind, state, error) = if let Some(record) = table.materialization() {
+        for relation in catalog.relations().collect::<Vec<_>>() {
+            let (name, kind, state, error) = if let Some(table) = relation.table()
+                && let Some(record) = table.materialization()
+            {
                 let view = self.status_with_inputs(&table.name, &record, catalog).await;
                 (view.name, table.kind_of_view(), view.state, view.error)
-            } else if let Some(source) = self.health_of(table, catalog).await {
-                (source.name, "source", source.state, source.error)
+            } else if let Relation::Source(source) = relation
+                && let Some(health) = self.health_of(source, catalog).await
+            {
+                (health.name, "source", health.state, health.error)
             } else {
                 continue;
             };
-            let Some(object) = catalog.id(Namespace::Relation, &table.name) else { continue };
+            let Some(object) = catalog.id(Namespace::Relation, relation.name()) else { continue };
             let status = self.statuses.get(object).await;
             let last_error = status.last_error().map(|last| (last.at_ms, last.message.clone()));
             let warnings = status.warnings().iter().map(described).collect();

@@ -239,8 +239,8 @@ impl Statuses {
     }
 }
 
-/// Returns the ids of all tables, unless a definition that cannot be read may be a pipeline's.
+/// Returns the ids of all relations, unless a definition that cannot be read may be a pipeline's.
 fn ids_in(catalog: &Catalog) -> Option<BTreeSet<u64>> {
-    let ids = catalog.tables().filter_map(|table| catalog.id(Namespace::Relation, &table.name));
+    let ids = catalog.ordered_relations().map(|(id, _)| id);
     catalog.unreadable().next().is_none().then(|| ids.collect())
 }

@@ -99,7 +99,7 @@ impl ScriptRun {
         let own = catalog
             .source_with_id(&source.id)
             .ok_or_else(|| Error::Invalid("the source has been dropped".to_owned()))?;
-        let (name, quoting) = (catalog.name_of_source(own), self.session.quoting);
+        let (name, quoting) = (own.name(), self.session.quoting);
         match status.connection.fault().map(|fault| fault.shown(quoting)) {
             Some(fault @ SourceFault::Failed(_)) => {
                 return Err(Error::Invalid(format!("source '{name}' {fault}")));

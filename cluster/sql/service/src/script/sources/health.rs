@@ -2,7 +2,7 @@
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
-use rainstorm_catalog::{Catalog, TableDefinition};
+use rainstorm_catalog::{Catalog, SourceDefinition};
 use rainstorm_core::Result;
 
 use super::messages::faults_of_tables;
@@ -33,21 +33,20 @@ impl Pipelines {
     pub(crate) async fn source_health(&self) -> Result<Vec<SourceHealth>> {
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
         let mut sources = Vec::new();
-        for table in catalog.tables().collect::<Vec<_>>() {
-            sources.extend(self.health_of(table, catalog).await);
+        for source in catalog.sources().collect::<Vec<_>>() {
+            sources.extend(self.health_of(source, catalog).await);
         }
         Ok(sources)
     }
 
-    /// Returns `None` unless a table has the definition of a source.
     pub(in crate::script) async fn health_of(
         &self,
-        own: &TableDefinition,
+        own: &SourceDefinition,
         catalog: &Catalog,
     ) -> Option<SourceHealth> {
-        let id = own.shared_source()?.id;
+        let id = own.record.id.clone();
         let source = lock(&self.sources.0).get(&id).cloned();
-        let status = self.source_status(own, &id, catalog).await;
+        let status = self.source_status(own, catalog).await;
         let (state, error, _) = described(status.connection.fault());
         let error = error.or_else(|| faults_of_tables(&id, &status, catalog).next());
         let mut states = vec![state];
@@ -57,11 +56,11 @@ impl Pipelines {
         let state = SourceHealth::STATES.into_iter().rfind(|state| states.contains(state))?;
         // Until this leader has read the log, the source is as old as its stored position.
         let stored_ms = || {
-            let checkpoint = self.runner.timeline().if_open()?.checkpoint(own.managed()?.url())?;
+            let checkpoint = self.runner.timeline().if_open()?.checkpoint(own.position()?.url())?;
             Some(checkpoint.at.ms())
         };
         let read_ms = source.and_then(|source| *lock(&source.complete_until));
-        let name = catalog.name_of_source(own).to_owned();
+        let name = own.name().to_owned();
         Some(SourceHealth { name, state, error, complete_until_ms: read_ms.or_else(stored_ms) })
     }
 }

@@ -35,7 +35,7 @@ impl Pipelines {
         warned: &mut BTreeSet<String>,
     ) {
         let own = catalog.source_with_id(id);
-        let Some(object) = own.and_then(|own| catalog.id(Namespace::Relation, &own.name)) else {
+        let Some(object) = own.and_then(|own| catalog.id(Namespace::Relation, own.entry())) else {
             return;
         };
         let at_ms = self.node.clock.now_ms();
@@ -63,13 +63,13 @@ impl Pipelines {
     /// to, it has the error of the earlier leader.
     pub(super) async fn source_status(
         &self,
-        own: &TableDefinition,
-        id: &str,
+        own: &rainstorm_catalog::SourceDefinition,
         catalog: &Catalog,
     ) -> Status {
+        let id = &own.record.id;
         let mut status = self.sources.status(id, Status::clone).unwrap_or_default();
         if status.connection == Connection::Connecting
-            && let Some(object) = catalog.id(Namespace::Relation, &own.name)
+            && let Some(object) = catalog.id(Namespace::Relation, own.entry())
             && let Some(error) = self.statuses.get(object).await.inherited_error(id, 0)
         {
             status.connection = match error.state {

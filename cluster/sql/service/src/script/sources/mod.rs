@@ -111,9 +111,9 @@ impl Pipelines {
         let mut ids: BTreeSet<_> = if let Some(seen) = seen {
             let changes = catalog.changes_since(&seen.catalog);
             let names = changes.iter().filter(|it| it.0 == Namespace::Relation).map(|it| &it.1);
-            names.filter_map(|name| Some(catalog.exact_table(name)?.generation()?.source)).collect()
+            names.filter_map(|name| source_of(catalog.exact_relation(name)?)).collect()
         } else {
-            catalog.tables().filter_map(|table| Some(table.generation()?.source)).collect()
+            catalog.relations().filter_map(source_of).collect()
         };
         if seen.is_none() && snapshot.has_dropped_a_source() {
             let timeline = self.runner.timeline().open().await?;
@@ -125,5 +125,13 @@ impl Pipelines {
             self.mirror(id);
         }
         Ok(snapshot)
+    }
+}
+
+/// Returns the id of a source, or of the source that a table belongs to.
+fn source_of(relation: &rainstorm_catalog::Relation) -> Option<String> {
+    match relation.as_source() {
+        Some(source) => Some(source.record.id.clone()),
+        None => Some(relation.table()?.generation()?.source),
     }
 }

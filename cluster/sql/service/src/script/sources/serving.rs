@@ -59,7 +59,7 @@ fn with_obstacles(
     let mut changed = table.clone();
     change(&mut changed.attributes.obstacles);
     if changed.attributes != table.attributes {
-        catalog.put_relation(Relation::Table(Arc::new(changed)));
+        catalog.put_table(changed);
     }
 }
 

@@ -162,10 +162,10 @@ impl Pipelines {
     pub(in crate::script) async fn source_rows(&self) -> Result<RecordBatch> {
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
         let (mut rows, mut retentions) = (Vec::new(), Vec::new());
-        for own in catalog.tables().collect::<Vec<_>>() {
-            let Some(source) = own.shared_source() else { continue };
-            let status = self.source_status(own, &source.id, catalog).await;
-            rows.extend(rows_of(catalog.name_of_source(own), &source, &status, catalog));
+        for own in catalog.sources().collect::<Vec<_>>() {
+            let source = &own.record;
+            let status = self.source_status(own, catalog).await;
+            rows.extend(rows_of(own.name(), source, &status, catalog));
             retentions.resize(rows.len(), self.retention(&source.id).await);
         }
         let texts =

@@ -77,7 +77,7 @@ impl ScriptRun {
 fn pending(catalog: &Catalog, id: &str, awaited: &[Key], status: &Status) -> Result<Pending> {
     let gone = || Error::Invalid("the source has been dropped".to_owned());
     let own = catalog.source_with_id(id).ok_or_else(gone)?;
-    let (name, definition) = (catalog.name_of_source(own), own.shared_source());
+    let (name, definition) = (own.name(), Some(own.record.clone()));
     match status.connection.fault() {
         _ if status.definition != definition => return Ok(Pending::Something(None)),
         Some(SourceFault::Failed(cause)) => {

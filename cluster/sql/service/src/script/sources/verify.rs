@@ -182,7 +182,7 @@ impl ScriptRun {
                 found.filter(|(_, mirror)| mirror.newest == twin.served)
             {
                 Arc::make_mut(&mut table).set_mirror(&Mirror { newest: twin.number, ..mirror });
-                catalog.put_relation(Relation::Table(table));
+                catalog.put_table(table);
             }
             ready(Ok(catalog))
         };

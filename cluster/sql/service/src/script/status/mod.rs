@@ -176,7 +176,7 @@ impl ScriptRun {
             });
             lines.extend(faults);
         }
-        let skipped = own.shared_source().map(|source| source.skipped).unwrap_or_default();
+        let skipped = own.record.skipped.clone();
         lines.extend(
             skipped
                 .into_iter()

@@ -220,7 +220,7 @@ fn start_view(catalog: &mut Catalog, id: &str) {
         return;
     };
     record.is_suspended = false;
-    catalog.put_relation(Relation::Table(Arc::new(view.with_materialization(&record))));
+    catalog.put_table(view.with_materialization(&record));
 }
 
 impl ScriptRun {

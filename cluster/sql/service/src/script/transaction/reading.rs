@@ -35,8 +35,7 @@ impl ScriptRun {
         let shared = scripts.planner.catalog.snapshot().await?;
         let own = scripts.planner.sessions.get(&self.session.name).unwrap_or_default();
         let (mut tables, mut views) = (Vec::new(), Vec::new());
-        for relation in shared.catalog.relations().chain(own.temporary.relations()) {
-            let Relation::Table(table) = relation else { continue };
+        for table in shared.catalog.tables().chain(own.temporary.tables()) {
             let is_running = || {
                 !scripts.pipelines.is_out_of_service(&table.name, &shared.catalog, timeline.now())
             };

@@ -172,7 +172,7 @@ impl Scripts {
             {
                 target.instance = Some(found.clone());
                 Arc::make_mut(&mut table).set_sink_target(&target);
-                catalog.put_relation(Relation::Table(table));
+                catalog.put_table(table);
             }
             ready(Ok(catalog))
         };

@@ -70,11 +70,11 @@ impl ScriptRun {
         };
         let catalog = &self.scripts.planner.catalog.snapshot().await?.catalog;
         let own = if let Method::Source(id) = method {
-            catalog.source_with_id(id)
+            catalog.source_with_id(id).map(rainstorm_catalog::SourceDefinition::entry)
         } else {
-            catalog.exact_table(name)
+            catalog.exact_table(name).map(|view| view.name.as_str())
         };
-        if let Some(object) = own.and_then(|own| catalog.id(Namespace::Relation, &own.name)) {
+        if let Some(object) = own.and_then(|own| catalog.id(Namespace::Relation, own)) {
             let verification = Verification {
                 verdict: outcomes.iter().map(Outcome::verdict).max().unwrap_or(Verdict::Equal),
                 compared_rows: outcomes.iter().map(|outcome| outcome.compared_rows).sum(),

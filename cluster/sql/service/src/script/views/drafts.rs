@@ -185,7 +185,7 @@ impl Pipelines {
                     "another statement is replacing the view".to_owned(),
                 )));
             }
-            catalog.put_relation(Relation::Table(Arc::clone(draft)));
+            catalog.put_table(Arc::clone(draft));
             ready(Ok(catalog))
         };
         self.planner.change_catalog(add).await
@@ -197,7 +197,7 @@ impl Pipelines {
         let record = |mut catalog: Catalog| {
             if let Some(mut draft) = catalog.view_with_id(id).cloned() {
                 Arc::make_mut(&mut draft).set_late_aggregates(aggregates, columns);
-                catalog.put_relation(Relation::Table(draft));
+                catalog.put_table(draft);
             }
             ready(Ok(catalog))
         };

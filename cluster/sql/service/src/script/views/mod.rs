@@ -175,7 +175,7 @@ impl Pipelines {
             if served.zip(timeline.as_ref()).is_some_and(|(url, timeline)| timeline.is_view(&url)) {
                 changed.succeed(table);
             }
-            catalog.put_relation(Relation::Table(Arc::new(changed)));
+            catalog.put_table(changed);
             // The commit is never interrupted: the cached catalog must match the stored one.
             let planner = Arc::clone(&self.planner);
             let commit = async move { planner.catalog.commit(&base, &catalog).await };

@@ -74,8 +74,7 @@ impl Pipelines {
             let state = build.map(|build| build.state()).unwrap_or_default();
             (!timeline.is_view(url) && state != State::Complete).then_some(state)
         };
-        let is_outside = |relation: &Relation| matches!(relation, Relation::Table(table) if outside(table).is_some());
-        if !catalog.relations().any(is_outside) {
+        if !catalog.tables().any(|table| outside(table).is_some()) {
             self.views.have_moved.store(true, Ordering::Release);
         }
         let lineage = Lineage::of(catalog, view);

@@ -204,10 +204,8 @@ impl Pipelines {
         catalog: &Catalog,
     ) -> Result<Origins> {
         let (definitions, request) = job_of(view, record, catalog, &BTreeMap::new());
-        let has_no_files =
-            |it: &Relation| matches!(it, Relation::Table(it) if it.connector != view.connector);
         let mut origins = Origins::default();
-        if !definitions.relations().any(has_no_files) {
+        if !definitions.tables().any(|table| table.connector != view.connector) {
             return Ok(origins);
         }
         let planned = match Box::pin(self.planner.plan_with(&definitions, &request, None)).await {

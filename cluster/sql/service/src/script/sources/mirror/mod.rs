@@ -91,13 +91,13 @@ async fn attempt(
         }
         return Ok(true);
     };
-    let record = definition.insert(own.shared_source().ok_or_else(|| unreadable(own))?).clone();
+    let record = definition.insert(own.record.clone()).clone();
     if record.is_detached {
         return Err(Error::Invalid(DETACHED.to_owned()));
     }
     let (upstream, relation) = (
         upstream_of(&record, &pipelines.node.connectors)?,
-        own.managed().ok_or_else(|| unreadable(own))?,
+        own.position().ok_or_else(|| unreadable(own))?,
     );
     let tables = Tables::load(pipelines, &timeline, &upstream, (source, &snapshot.catalog))?;
     *lock(&source.upstream) = Some(Arc::clone(&upstream));
@@ -128,7 +128,7 @@ async fn attempt(
         loop {
             let _ = changes.changed().await;
             let Ok(snapshot) = planner.catalog.snapshot().await else { continue };
-            let now = snapshot.catalog.source_with_id(&record.id).and_then(|it| it.shared_source());
+            let now = snapshot.catalog.source_with_id(&record.id).map(|now| now.record.clone());
             if now.is_none_or(|now| {
                 (now.options, now.restarts) != (record.options.clone(), record.restarts)
             }) {
@@ -145,10 +145,10 @@ async fn attempt(
     ended.map(|()| false)
 }
 
-fn unreadable(table: &TableDefinition) -> Error {
+fn unreadable(source: &rainstorm_catalog::SourceDefinition) -> Error {
     Error::Invalid(format!(
         "the definition of '{}' is damaged or belongs to a newer release",
-        table.name
+        source.name()
     ))
 }
 

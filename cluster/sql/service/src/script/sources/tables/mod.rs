@@ -234,7 +234,7 @@ impl Tables {
             {
                 let mut table = Arc::unwrap_or_clone(table);
                 table.set_mirror(&Mirror { newest: key.1 + 1, ..mirror });
-                catalog.put_relation(Relation::Table(Arc::new(table)));
+                catalog.put_table(table);
             }
             ready(Ok(catalog))
         };
@@ -246,8 +246,7 @@ impl Tables {
         self.serving.serve(&self.generations).await?;
         let catalog = &self.pipelines.planner.catalog.snapshot().await?.catalog;
         let wanted = wanted_in(catalog, &self.source);
-        self.definition =
-            catalog.source_with_id(&self.source.id).and_then(|own| own.shared_source());
+        self.definition = catalog.source_with_id(&self.source.id).map(|own| own.record.clone());
         self.take_subscriptions(&wanted).await?;
         self.generations.retain(|(table, number), _| {
             wanted.get(table).is_some_and(|table| table.described().needs(*number))

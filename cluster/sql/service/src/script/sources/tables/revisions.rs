@@ -98,7 +98,7 @@ impl Tables {
                 }
                 let mut table = Arc::unwrap_or_clone(table);
                 table.set_mirror(&mirror);
-                catalog.put_relation(Relation::Table(Arc::new(table)));
+                catalog.put_table(table);
             }
             ready(Ok(catalog))
         };
