@@ -304,10 +304,10 @@ fn new_feature(graph: &JobGraph) -> Option<&'static str> {
     let sources = || graph.stages.iter().filter_map(|stage| stage.source.as_ref());
     if graph.stages.iter().flat_map(|stage| &stage.chain).any(|node| node.spec.updates_windows()) {
         Some("EMIT CHANGES or ALLOW LATENESS")
-    } else if sources().any(|source| {
-        WatermarkOptions::of(&source.options).is_ok_and(|options| options.idle_advance.is_some())
-    }) {
-        Some("'scan.watermark.idle-advance'")
+    } else if let Some(option) =
+        sources().find_map(|source| WatermarkOptions::of(&source.options).ok()?.advancing_option())
+    {
+        Some(option)
     } else {
         sources()
             .any(|source| source.request().holds_watermark.is_some())

@@ -5,7 +5,7 @@ use std::num::NonZeroUsize;
 
 use super::watermark::{
     ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, EMIT_STRATEGY, IDLE_ADVANCE,
-    IDLE_TIMEOUT, WatermarkOptions,
+    IDLE_TIMEOUT, WATERMARK_MINIMUM, WatermarkOptions,
 };
 use crate::connector::details::{DEAD_LETTER_TABLE, ON_ERROR};
 use crate::option::{OptionResult, OptionSpec, OptionType, Options};
@@ -39,6 +39,7 @@ pub const SOURCE_OPTIONS: &[OptionSpec] = &[
     SCAN_PARALLELISM,
     IDLE_TIMEOUT,
     IDLE_ADVANCE,
+    WATERMARK_MINIMUM,
     ALIGNMENT_GROUP,
     ALIGNMENT_MAX_DRIFT,
     ALIGNMENT_UPDATE_INTERVAL,

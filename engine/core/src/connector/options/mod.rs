@@ -15,7 +15,7 @@ pub(super) use self::generic::{check_generic, is_generic};
 pub use self::watermark::{
     ALIGNMENT_GROUP, ALIGNMENT_MAX_DRIFT, ALIGNMENT_UPDATE_INTERVAL, EMIT_STRATEGY, IDLE_TIMEOUT,
 };
-pub use self::watermark::{WATERMARK_OPTION_PREFIX, WatermarkOptions};
+pub use self::watermark::{WATERMARK_MINIMUM, WATERMARK_OPTION_PREFIX, WatermarkOptions};
 use crate::graph::ScanRequest;
 pub use crate::option::{DIALECT, dialect_of};
 pub use crate::option::{OptionError, OptionResult, OptionSubject, suggest};

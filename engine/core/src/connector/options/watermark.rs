@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use chrono::NaiveDateTime;
+
 use crate::option::{OptionResult, OptionSpec, OptionType, Options};
+use crate::time::Watermark;
 
 /// The option that lets a quiet split stop holding back the watermark.
 pub const IDLE_TIMEOUT: OptionSpec = OptionSpec::new(
@@ -19,6 +22,15 @@ pub(super) const IDLE_ADVANCE: OptionSpec = OptionSpec::new(
     OptionType::Duration,
     "Once the table has been connected, caught up and without rows for this long, its watermark advances by \
      the time that passes. It is also the default idle timeout, and 0 means never.",
+);
+
+/// The option that advances the watermark without rows.
+#[doc(hidden)]
+pub const WATERMARK_MINIMUM: OptionSpec = OptionSpec::new(
+    "scan.watermark.minimum",
+    OptionType::String,
+    "The watermark is at least this time, such as `2026-03-02 10:00:00`, once any rows that it waits for are read. \
+     For `TIMESTAMP_LTZ` the time is in UTC.",
 );
 
 /// The option that names the sources whose watermarks are aligned.
@@ -56,6 +68,8 @@ pub struct WatermarkOptions {
     idle_timeout: Option<Duration>,
     pub idle_advance: Option<Duration>,
     pub alignment: Option<AlignmentOptions>,
+    #[doc(hidden)]
+    pub minimum: Option<Watermark>,
 }
 
 /// The `scan.watermark.alignment.*` options of a table.
@@ -79,7 +93,18 @@ impl WatermarkOptions {
             idle_timeout: options.duration(&IDLE_TIMEOUT)?,
             idle_advance: options.duration(&IDLE_ADVANCE)?.filter(|delay| !delay.is_zero()),
             alignment: is_aligned.then(|| AlignmentOptions::of(&options)).transpose()?,
+            minimum: options.parsed(&WATERMARK_MINIMUM, "a date with a time", |text| {
+                let time = NaiveDateTime::parse_from_str(text, "%Y-%m-%d %H:%M:%S%.f").ok()?;
+                Some(Watermark(time.and_utc().timestamp_millis()))
+            })?,
         })
+    }
+
+    /// Names an option that advances the watermark without rows, in quotes, if one is set.
+    #[doc(hidden)]
+    pub fn advancing_option(&self) -> Option<&'static str> {
+        let idle = self.idle_advance.map(|_| "'scan.watermark.idle-advance'");
+        idle.or(self.minimum.map(|_| "'scan.watermark.minimum'"))
     }
 
     /// Returns the table's idle timeout, given the job's `setting`.
@@ -121,6 +146,13 @@ mod tests {
         assert_eq!(timeout(&[]), setting);
         assert_eq!(timeout(&[("idle-timeout", "1min")]), Some(Duration::from_mins(1)));
         assert_eq!(timeout(&[("idle-timeout", "0")]), None);
+    }
+
+    #[test]
+    fn the_minimum_is_a_time() {
+        let minimum = |text| read(&[("minimum", text)]).map(|options| options.minimum);
+        assert_eq!(minimum("1970-01-01 00:00:01.5").expect("valid"), Some(Watermark(1500)));
+        assert!(minimum("soon").is_err());
     }
 
     #[test]

@@ -105,6 +105,7 @@ impl SourceDriver {
                 .and_then(|pool| pool.reached())
                 .unwrap_or((TimestampMs::MIN, None)),
         };
+        let watermark = self.rules.minimum().map_or(watermark, |minimum| minimum.0.max(watermark));
         let named = |(watermark, id): (TimestampMs, Arc<str>)| SplitWatermark {
             split: self.source.split_name(&id),
             watermark,

@@ -2,7 +2,7 @@
 
 use rainstorm_core::connector::WatermarkOptions;
 use rainstorm_core::graph::SourceSpec;
-use rainstorm_core::time::TimestampMs;
+use rainstorm_core::time::{TimestampMs, Watermark};
 use rainstorm_core::{OperatorId, Result};
 
 use super::idle_advance::IdleAdvance;
@@ -17,6 +17,7 @@ pub(crate) struct WatermarkRules {
     /// Whether the watermark waits for the end of each tick, whose rows have no order.
     pub(super) holds_ticks: bool,
     pub(super) idle_advance: Option<IdleAdvance>,
+    minimum: Option<Watermark>,
 }
 
 impl WatermarkRules {
@@ -32,11 +33,18 @@ impl WatermarkRules {
             }
             TaskSplits::Shared(pool, _) => pool.is_new,
         };
+        let options = WatermarkOptions::of(&spec.options)?;
         Ok(Self {
             hold: (holds && (is_new || task.state.contains_key(&spec.id))).then_some(spec.id),
             holds_ticks: holds,
-            idle_advance: WatermarkOptions::of(&spec.options)?.idle_advance.map(IdleAdvance::new),
+            idle_advance: options.idle_advance.map(IdleAdvance::new),
+            minimum: options.minimum,
         })
+    }
+
+    /// Returns the watermark that the source has reached whatever its rows are.
+    pub(super) fn minimum(&self) -> Option<Watermark> {
+        self.minimum.filter(|_| self.hold.is_none())
     }
 
     /// Saves the hold, so that a restart before the end of the stored rows makes none of them late.

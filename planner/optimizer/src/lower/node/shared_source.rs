@@ -164,11 +164,11 @@ pub(super) fn watermark_rule(
         return Ok(Some(ReplaceWatermarkSpec::CaughtUp));
     }
     if site.watermark.is_some()
-        && WatermarkOptions::of(&site.table.options)
-            .is_ok_and(|options| options.idle_advance.is_some())
+        && let Ok(options) = WatermarkOptions::of(&site.table.options)
+        && let Some(option) = options.advancing_option()
     {
         let message = format!(
-            "'scan.watermark.idle-advance' is not supported for table '{}', which reads a database's log",
+            "{option} is not supported for table '{}', which reads a database's log",
             site.table.name
         );
         let help = "declare the watermark on the commit time, which advances with the log";

@@ -343,7 +343,8 @@ impl EnumeratedDriver {
             let has_all = !self.discovery.is_first_pending() && self.schedule.has_read_backlog();
             has_all.then_some(Watermark::MAX)
         } else {
-            self.reader.reader.progress().map(Watermark)
+            let minimum = self.rules.minimum().filter(|_| !self.is_reading_tick());
+            self.reader.reader.progress().map(Watermark).max(minimum)
         };
         progress.filter(|progress| *progress > self.emitted_watermark)
     }
