@@ -83,7 +83,8 @@ impl Resolver<'_> {
         let is_iso = *kind.leaf() == SqlType::Interval
             && !self.is_stored
             && self.context.session.settings.has_iso_intervals();
-        let is_record = matches!(kind.leaf(), SqlType::Record(_))
+        // A row is of the type `Other` unless its fields have been typed.
+        let is_record = matches!(kind.leaf(), SqlType::Record(_) | SqlType::Other)
             && function != TO_JSON
             && self.has_exact_types();
         let flags = [*kind.leaf() == SqlType::Numeric, kind.leaf().is_json(), is_iso, is_record];
