@@ -219,7 +219,13 @@ impl ScriptPlanner<'_> {
                 names.iter().map(|it| self.shared_relation(it)).collect::<Result<_, _>>()?,
             ),
             Granted::RelationsIn(names) => {
-                let relations = |schema: &String| self.session.catalog.relations_in(schema);
+                let catalog = &self.session.catalog;
+                let is_type = |name: &String| {
+                    catalog.exact_relation(name).is_some_and(|found| found.as_enum().is_some())
+                };
+                let relations = |schema: &String| {
+                    catalog.relations_in(schema).into_iter().filter(|name| !is_type(name))
+                };
                 (Namespace::Relation, schemas(names)?.iter().flat_map(relations).collect())
             }
             Granted::Schemas(names) | Granted::Future { schemas: names, .. } => {
