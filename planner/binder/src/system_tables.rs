@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, LazyLock};
 
 use arrow::datatypes::IntervalMonthDayNano;
-use rainstorm_catalog::{Catalog, Column, ColumnKind, Relation, TableDefinition};
+use rainstorm_catalog::{Catalog, Column, ColumnKind, TableDefinition};
 use rainstorm_core::Opaque;
 use rainstorm_parser::parse::{interval, parse_declared};
 use sqlparser::ast::{BinaryOperator, Expr, Ident};

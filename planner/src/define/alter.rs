@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rainstorm_binder::context::Session;
 use rainstorm_catalog::syntax::pin::Pin;
-use rainstorm_catalog::{Column, ColumnKind, Relation, TableDefinition};
+use rainstorm_catalog::{Column, ColumnKind, TableDefinition};
 use rainstorm_core::connector::{Connector, DIALECT};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unplanned, unsupported};
 use rainstorm_parser::syntax::{

@@ -47,13 +47,10 @@ pub(super) fn set_types(
             });
             continue;
         }
-        let found = match parse_name(&option.value).and_then(|parts| session.named_relation(&parts))
-        {
-            Some(Relation::Enum(found)) => found.name.clone(),
-            _ => {
-                let message = format!("unknown type '{}'", option.value);
-                return Err(SqlError::at(SqlErrorCode::UnknownObject, option.value_span, message));
-            }
+        let named = parse_name(&option.value).and_then(|parts| session.named_relation(&parts));
+        let Some(found) = named.and_then(Relation::as_enum).map(|found| found.name.clone()) else {
+            let message = format!("unknown type '{}'", option.value);
+            return Err(SqlError::at(SqlErrorCode::UnknownObject, option.value_span, message));
         };
         if !is_writable(table) {
             return Err(unsupported(

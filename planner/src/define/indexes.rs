@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use rainstorm_binder::context::Session;
-use rainstorm_catalog::{Catalog, Index, Relation, TableDefinition, Uniqueness, short_name};
+use rainstorm_catalog::{Catalog, Index, TableDefinition, Uniqueness, short_name};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, suggest, unsupported};
 use rainstorm_parser::parse::INTERVAL;
 use rainstorm_parser::syntax::IndexClause;

@@ -11,7 +11,7 @@ use rainstorm_binder::privileges;
 use rainstorm_binder::resolve::NewName;
 use rainstorm_catalog::{
     Catalog, Column, GenerationId, Index, Materialization, MaterializedView, Namespace, NewNames,
-    Obstacles, Relation, TableDefinition,
+    Obstacles, TableDefinition,
 };
 use rainstorm_core::connector::upstream::MirroredEnum;
 use rainstorm_parser::error::SqlError;

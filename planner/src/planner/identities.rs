@@ -4,8 +4,7 @@ use std::sync::Arc;
 
 use rainstorm_binder::resolve::sequence_name;
 use rainstorm_catalog::{
-    Catalog, Change, Namespace, Relation, Sequence, TableDefinition, TableKind, full_name,
-    short_name,
+    Catalog, Change, Namespace, Sequence, TableDefinition, TableKind, full_name, short_name,
 };
 use rainstorm_parser::parse::snippet;
 use rainstorm_parser::syntax::{ParsedStatement, Statement};

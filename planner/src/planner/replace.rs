@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use arrow::datatypes::{DataType, Field, Schema};
 use rainstorm_catalog::{
-    Catalog, Column, Draft, Materialization, MaterializedView, Namespace, Relation, TableDefinition,
+    Catalog, Column, Draft, Materialization, MaterializedView, Namespace, TableDefinition,
 };
 use rainstorm_optimizer::steps::{PipelineStep, Step, ViewAction};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use rainstorm_base::units::parse_duration;
 use rainstorm_binder::infer;
-use rainstorm_catalog::{Access, DroppedTable, EVERYONE, Namespace, Relation, TableDefinition};
+use rainstorm_catalog::{Access, DroppedTable, EVERYONE, Namespace, TableDefinition};
 use rainstorm_core::connector::timeline::DIRECTORY;
 use rainstorm_optimizer::steps::{DROPPED_TABLE_RETENTION, PipelineStep, Purge, Step};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};

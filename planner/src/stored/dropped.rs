@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use rainstorm_catalog::{Catalog, Change, DroppedTable, Namespace, Relation, TableDefinition};
+use rainstorm_catalog::{Catalog, Change, DroppedTable, Namespace, TableDefinition};
 
 use super::document::to_document;
 use crate::define::chosen_directory;

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use object_store::ObjectStore;
 use rainstorm_base::time::{ClockRef, SystemClock};
-use rainstorm_catalog::{Catalog, Relation, SharedSource};
+use rainstorm_catalog::{Catalog, SharedSource};
 use rainstorm_core::connector::{self, Connector, ConnectorContext, LeaseStore};
 use rainstorm_core::graph::{SinkSpec, SinkTarget};
 use rainstorm_core::semantics::SemanticsVersion;

@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 
 use rainstorm_catalog::{
     Access, Catalog, EVERYONE, Materialization, Mention, Namespace, PUBLIC, Privilege, Relation,
-    RelationKind, in_syntax,
+    in_syntax,
 };
 use rainstorm_core::connector::view_errors;
 use rainstorm_parser::parse::parse_script_in;

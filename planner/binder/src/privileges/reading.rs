@@ -9,7 +9,6 @@ use std::rc::Rc;
 use rainstorm_catalog::{
     Catalog, FunctionDefinition, Namespace, Privilege, Relation, ViewDefinition,
 };
-use rainstorm_core::connector::view_errors;
 use rainstorm_parser::users::Role;
 use sqlparser::tokenizer::Span;
 

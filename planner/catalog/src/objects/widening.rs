@@ -9,9 +9,7 @@ use std::sync::Arc;
 use rainstorm_core::connector::capabilities;
 
 use super::{Catalog, Change, Namespace};
-use crate::definition::{
-    AddedColumn, Column, ColumnKind, MaterializedView, Relation, TableDefinition,
-};
+use crate::definition::{AddedColumn, Column, ColumnKind, MaterializedView, TableDefinition};
 
 impl AddedColumn {
     fn of(column: &Column) -> Self {

@@ -13,7 +13,7 @@ use rainstorm_binder::metadata_columns::MetadataColumns as _;
 use rainstorm_binder::resolve::resolve_insert;
 use rainstorm_binder::stream::{Results, derive};
 use rainstorm_binder::{infer, privileges};
-use rainstorm_catalog::{Relation, TableDefinition};
+use rainstorm_catalog::TableDefinition;
 use rainstorm_core::connector::is_read_once;
 use rainstorm_core::graph::{
     ChangelogMode, LimitSpec, OverwriteClause, RestartStrategy, SourceSpec, TargetRead,

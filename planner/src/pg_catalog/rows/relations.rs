@@ -12,7 +12,6 @@ use rainstorm_parser::pg_schema::types::Type;
 
 use super::server::{BTREE, HASH, HEAP};
 use super::{Request, Row};
-use crate::pg_catalog::SequenceFile;
 use crate::pg_catalog::columns::Attribute;
 use crate::pg_catalog::objects::{Class, ConstraintKind, NamedSequence, Object};
 use crate::pg_catalog::privileges::role_oid;

@@ -13,7 +13,7 @@ use rainstorm_binder::context::{QueryContext, Session};
 use rainstorm_binder::privileges;
 use rainstorm_binder::resolve::resolve_result;
 use rainstorm_catalog::{
-    Catalog, MaterializedView, Relation, TableDefinition, TableKind, relation_sql, undeclared,
+    Catalog, MaterializedView, TableDefinition, TableKind, relation_sql, undeclared,
 };
 use rainstorm_core::connector::capability::{Verification, document_schema};
 use rainstorm_core::graph::{BatchQuery, JobGraph, SinkSpec, SinkTarget};

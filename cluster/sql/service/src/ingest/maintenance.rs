@@ -8,7 +8,7 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _};
 use rainstorm_base::sync::lock;
 use rainstorm_builtin::http::{DIRECTORY, LogSettings, LogWriter};
-use rainstorm_catalog::{Catalog, Relation};
+use rainstorm_catalog::Catalog;
 use rainstorm_core::{Error, Result};
 use rainstorm_sdfs::using_reserve;
 

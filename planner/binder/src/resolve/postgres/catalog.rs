@@ -117,21 +117,19 @@ impl Resolver<'_> {
         }
         let Some(written) = string(named) else { return };
         let session = self.context.session;
-        match parse_name(written).and_then(|parts| session.named_relation(&parts)) {
-            Some(Relation::Sequence(sequence)) => {
-                self.sequences.push(sequence.name.clone());
-                *argument = text(&sequence_name(&session.catalog, &sequence.name));
-            }
-            _ => {
-                let error = SqlError::at(
-                    SqlErrorCode::UnknownTable,
-                    span,
-                    format!("there is no sequence '{written}'"),
-                );
-                self.errors.push(
-                    error.with_help("a definition can use only the sequences of CREATE SEQUENCE"),
-                );
-            }
+        let found = parse_name(written).and_then(|parts| session.named_relation(&parts));
+        if let Some(Relation::Sequence(sequence)) = found {
+            self.sequences.push(sequence.name.clone());
+            *argument = text(&sequence_name(&session.catalog, &sequence.name));
+        } else {
+            let error = SqlError::at(
+                SqlErrorCode::UnknownTable,
+                span,
+                format!("there is no sequence '{written}'"),
+            );
+            self.errors.push(
+                error.with_help("a definition can use only the sequences of CREATE SEQUENCE"),
+            );
         }
     }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use arrow::datatypes::FieldRef;
 use rainstorm_binder::context::{QueryContext, Session};
 use rainstorm_binder::resolve::{fill_default, resolve_insert};
-use rainstorm_catalog::{Column, Relation, TableDefinition, undeclared};
+use rainstorm_catalog::{Column, TableDefinition, undeclared};
 use rainstorm_core::connector::DIALECT;
 use rainstorm_core::connector::files::DEFAULT_CONNECTOR;
 use rainstorm_core::semantics::Dialect;

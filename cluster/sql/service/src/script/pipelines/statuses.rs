@@ -11,7 +11,7 @@ use object_store::path::Path;
 use object_store::{ObjectStoreExt as _, PutMode, UpdateVersion};
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::Instant;
-use rainstorm_catalog::{Catalog, Namespace};
+use rainstorm_catalog::Catalog;
 use rainstorm_core::{Error, Result};
 use rainstorm_master::context::Context;
 use rainstorm_pipelines::status::{Record, Status, WRITE_PAUSE, Warning};

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use rainstorm_catalog::{Catalog, Namespace, TableDefinition};
+use rainstorm_catalog::{Catalog, Namespace};
 use rainstorm_pipelines::source::{Connection, Progress};
 use rainstorm_pipelines::status::{self, ErrorState, LastError, Warning};
 

@@ -5,7 +5,7 @@ use std::future::ready;
 use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, Obstacles, Relation, TableDefinition, Waiting};
+use rainstorm_catalog::{Catalog, Obstacles, TableDefinition, Waiting};
 use rainstorm_core::Result;
 use rainstorm_core::connector::upstream::Shape;
 use rainstorm_planner::{Followed, Planner};

@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, Mirror, Relation, TableDefinition};
+use rainstorm_catalog::{Catalog, Mirror, TableDefinition};
 use rainstorm_core::connector::ConnectorContext;
 use rainstorm_core::{Error, Result};
 use rainstorm_proto::client::execute_event::Event;

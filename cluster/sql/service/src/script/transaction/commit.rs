@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures::future::BoxFuture;
 use futures::{FutureExt as _, TryStreamExt as _};
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, Relation};
+use rainstorm_catalog::Catalog;
 use rainstorm_core::Error;
 use rainstorm_core::time::Zone;
 use rainstorm_planner::Audience;

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, Relation, TableDefinition};
+use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_timeline::Definition;
 
 use super::state::{Pinned, Transaction};

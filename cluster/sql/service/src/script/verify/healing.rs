@@ -11,9 +11,7 @@ use std::time::Duration;
 use futures::FutureExt as _;
 use rainstorm_base::ids::unique_id;
 use rainstorm_base::time::Instant;
-use rainstorm_catalog::{
-    Catalog, Namespace, Relation, TableDefinition, TargetInstance, relation_sql,
-};
+use rainstorm_catalog::{Catalog, Namespace, TableDefinition, TargetInstance, relation_sql};
 use rainstorm_core::{Error, Result};
 use rainstorm_pipelines::status::{Verdict, Warning};
 use rainstorm_proto::client::ExecuteRequest;

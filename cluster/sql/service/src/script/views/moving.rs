@@ -2,7 +2,7 @@
 
 use std::sync::atomic::Ordering;
 
-use rainstorm_catalog::{Catalog, Relation, TableDefinition};
+use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_core::Result;
 use rainstorm_jobs::record::JobRecord;
 use rainstorm_master::registry::job::Job;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use rainstorm_base::format::Format;
-use rainstorm_catalog::{Catalog, Materialization, Relation, TableDefinition};
+use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_core::connector::maintenance::Maintenance;
 use rainstorm_core::connector::timeline::ManagedScan;
 use rainstorm_core::graph::{JobGraph, SinkSpec, SinkTarget};

@@ -8,7 +8,7 @@ use std::time::Duration;
 use rainstorm_base::format::Format;
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::Instant;
-use rainstorm_catalog::{SharedSource, TableDefinition};
+use rainstorm_catalog::SharedSource;
 use rainstorm_core::connector::LeaseStore;
 use rainstorm_core::connector::upstream::{HasHistory, Upstream};
 use rainstorm_core::{Error, ErrorKind, JobId, Result};

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use arrow::datatypes::{Schema, SchemaRef};
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, GenerationId, Mirror, Relation, SharedSource, TableDefinition};
+use rainstorm_catalog::{Catalog, GenerationId, Mirror, SharedSource, TableDefinition};
 use rainstorm_core::connector::upstream::{RemoteName, Subscription, Upstream};
 use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_pipelines::source::{self, Answer, Effect, Facts, Key, Progress, StoredGeneration};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use arrow::array::RecordBatch;
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, GenerationId, Relation};
+use rainstorm_catalog::{Catalog, GenerationId};
 use rainstorm_core::connector::upstream::{Revision, Subscription};
 use rainstorm_core::{Error, Result};
 use rainstorm_pipelines::source::Key;
