@@ -42,9 +42,7 @@ impl Relation {
                 if (table.dialect() == Dialect::Flink) != session.is_flink() {
                     table.options.insert(DIALECT.to_owned(), table.dialect().name().to_owned());
                 }
-                table
-                    .as_declared()
-                    .sql_with([table.unique_clauses(), table.foreign_key_clauses()].concat())
+                table.sql_without_options() + &table.options_sql()
             }
             RelationKind::View(view) if view.pin() != Pin::of(session) => {
                 let mut query = (*view.query).clone();
@@ -101,30 +99,54 @@ impl TableDefinition {
     /// Returns the CREATE TABLE statement that creates it, with absolute paths.
     #[must_use]
     pub fn to_sql(&self) -> String {
-        self.sql_with(Vec::new())
+        self.sql_with(Vec::new()) + &self.options_sql()
+    }
+
+    /// Returns the statement that declares its columns and all its constraints, up to WITH.
+    pub fn sql_without_options(&self) -> String {
+        let clauses = self.added_constraints().into_iter().map(|(_, clause)| clause);
+        self.as_declared().sql_with(clauses.collect())
+    }
+
+    /// Returns the clauses of its UNIQUE constraints, its added key and its foreign keys, each after its name.
+    pub fn added_constraints(&self) -> Vec<(String, String)> {
+        self.unique_clauses().into_iter().chain(self.foreign_key_clauses()).collect()
+    }
+
+    /// Returns the clause that declares a column.
+    pub fn column_sql(&self, name: &str) -> Option<String> {
+        let table = self.as_declared();
+        let column = table.columns.iter().find(|column| column.name == name)?;
+        Some(column_sql(column, default_clauses(self).get(name)))
+    }
+
+    /// Returns its WATERMARK clause.
+    pub fn watermark_sql(&self) -> Option<String> {
+        let (_, expr) = self.watermark.as_ref()?;
+        let path: Vec<_> = self.event_time_path().into_iter().map(identifier_sql).collect();
+        Some(format!("WATERMARK FOR {} AS {}", path.join("."), expression_sql(expr)))
     }
 
     /// Returns the constraints that are indexes. They are stored as attributes, and not in the statement.
-    fn unique_clauses(&self) -> Vec<String> {
+    fn unique_clauses(&self) -> Vec<(String, String)> {
         let clause = |index: &Index| {
             let kind = match index.unique? {
                 Uniqueness::Index => return None,
                 Uniqueness::Constraint => "UNIQUE",
                 Uniqueness::PrimaryKey => "PRIMARY KEY",
             };
-            Some(format!(
-                "CONSTRAINT {} {kind} ({})",
-                identifier_sql(&index.name),
-                names_sql(&index.columns)
-            ))
+            let name = identifier_sql(&index.name);
+            let clause = format!("CONSTRAINT {name} {kind} ({})", names_sql(&index.columns));
+            Some((index.name.clone(), clause))
         };
         self.unique_indexes().filter_map(clause).collect()
     }
 
-    fn foreign_key_clauses(&self) -> Vec<String> {
+    fn foreign_key_clauses(&self) -> Vec<(String, String)> {
         let clause = |key: &super::ForeignKey| {
             let definition = key.sql(&identifier_sql(&key.table), identifier_sql);
-            format!("CONSTRAINT {} {definition} NOT ENFORCED", identifier_sql(&key.name))
+            let name = identifier_sql(&key.name);
+            (key.name.clone(), format!("CONSTRAINT {name} {definition} NOT ENFORCED"))
         };
         self.attributes.declarations.foreign_keys.iter().map(clause).collect()
     }
@@ -146,10 +168,7 @@ impl TableDefinition {
         let defaults = default_clauses(self);
         let mut lines: Vec<String> =
             self.columns.iter().map(|it| column_sql(it, defaults.get(&it.name))).collect();
-        if let Some((_, expr)) = &self.watermark {
-            let path: Vec<_> = self.event_time_path().into_iter().map(identifier_sql).collect();
-            lines.push(format!("WATERMARK FOR {} AS {}", path.join("."), expression_sql(expr)));
-        }
+        lines.extend(self.watermark_sql());
         if !self.primary_key.is_empty() {
             let enforcement = if self.has_enforced_key() { "" } else { " NOT ENFORCED" };
             lines.push(format!("PRIMARY KEY ({}){enforcement}", names_sql(&self.primary_key)));
@@ -173,14 +192,17 @@ impl TableDefinition {
         if !self.partitioned_by.is_empty() {
             let _ = write!(sql, "\nPARTITIONED BY ({})", names_sql(&self.partitioned_by));
         }
+        sql
+    }
+
+    fn options_sql(&self) -> String {
         let connector = std::iter::once(("connector", self.connector.as_str()));
         let others = self.options.iter().map(|(key, value)| (key.as_str(), value.as_str()));
         let options: Vec<String> = connector
             .chain(others)
             .map(|(key, value)| format!("{} = {}", text_sql(key), text_sql(value)))
             .collect();
-        let _ = write!(sql, "\nWITH (\n  {}\n)", options.join(",\n  "));
-        sql
+        format!("\nWITH (\n  {}\n)", options.join(",\n  "))
     }
 }
 
