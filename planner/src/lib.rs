@@ -50,7 +50,7 @@ mod temporary;
 pub use compat::{catalog, script, session, statement, user};
 pub use planner::Planner;
 #[doc(hidden)]
-pub use planner::{Followed, table_of_generation};
+pub use planner::{Followed, Switch, Switched, configure_mirror, table_of_generation};
 #[doc(hidden)]
 pub use rainstorm_binder::context;
 #[doc(inline)]

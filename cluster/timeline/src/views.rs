@@ -401,3 +401,22 @@ impl Timeline {
         (!schedule.is_open(view.id)).then_some(frontier)
     }
 }
+
+impl Timeline {
+    /// Asks for a tick of a view although no input has changed. Returns `false` if no job takes its ticks.
+    #[doc(hidden)]
+    pub fn request_tick(&self, url: &str) -> bool {
+        self.change(|shared| {
+            let id = shared.state.relations.get(url).map(|relation| relation.id);
+            let id = id.filter(|id| shared.state.schedule.has_job(*id));
+            id.map(|id| shared.state.schedule.request_checkpoint(id)).is_some()
+        })
+    }
+
+    /// Returns whether the job of a view has yet to complete a tick that was issued or requested.
+    #[doc(hidden)]
+    pub fn is_ticking(&self, url: &str) -> bool {
+        let state = &self.shared().state;
+        state.relations.get(url).is_some_and(|relation| state.schedule.is_ticking(relation.id))
+    }
+}

@@ -32,6 +32,7 @@ mod sinks;
 mod sources;
 mod status;
 mod subscriptions;
+mod switch;
 mod tables;
 mod transactions;
 mod uncommitted;
@@ -75,7 +76,8 @@ use crate::stored::StoredCatalog;
 const PARSE_TIMEOUT_MIN: Duration = Duration::from_secs(1);
 
 pub use self::follow::Followed;
-pub use self::sources::table_of_generation;
+pub use self::sources::{configure_mirror, table_of_generation};
+pub use self::switch::{Switch, Switched};
 
 /// Plans SQL scripts. The [crate documentation](crate) has an example.
 #[derive(Debug, Clone)]

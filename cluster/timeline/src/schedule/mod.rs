@@ -450,6 +450,12 @@ impl Schedule {
         all.filter(|dependent| !self.is_companion(*dependent))
     }
 
+    /// Returns whether the job of a view has yet to complete a tick that was issued or requested.
+    pub(crate) fn is_ticking(&self, id: RelationId) -> bool {
+        self.view(id)
+            .is_some_and(|view| view.has_job && (view.wants_checkpoint || !view.queue.is_empty()))
+    }
+
     /// Returns whether a view's job takes ticks.
     pub(crate) fn has_job(&self, id: RelationId) -> bool {
         self.view(id).is_some_and(|view| view.has_job)

@@ -20,7 +20,20 @@ pub struct Draft {
     pub is_transient: bool,
 }
 
+impl Draft {
+    /// Returns the mark of a draft that switches together with other definitions. Its statement knows its
+    /// original and its inputs, which the shared catalog may lack.
+    pub fn of_switch() -> Self {
+        Self { original: String::new(), is_transient: true }
+    }
+}
+
 impl TableDefinition {
+    /// Returns whether it is a [draft of a switch](Draft::of_switch).
+    pub fn is_draft_of_switch(&self) -> bool {
+        self.view().is_some_and(|view| view.draft == Some(Draft::of_switch()))
+    }
+
     /// Returns what it is to replace, if it is a draft.
     #[must_use]
     pub fn draft(&self) -> Option<Draft> {

@@ -24,7 +24,7 @@ impl Catalog {
         let uses = |view: &MaterializedView| {
             let Materialization { relations, functions, .. } = &view.record;
             let names = if namespace == Namespace::Relation { relations } else { functions };
-            names.iter().any(|used| used == name)
+            names.iter().any(|used| used == name) && !view.table.is_draft_of_switch()
         };
         candidates.filter(uses).collect()
     }

@@ -23,6 +23,7 @@ use rainstorm_parser::types::{identifier_sql, text_sql};
 use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
+pub use self::table_options::configure_mirror;
 use super::ScriptPlanner;
 use super::materialized::has_dependent;
 use crate::define::Dependency;
@@ -178,7 +179,7 @@ impl ScriptPlanner<'_> {
         for table in named.unwrap_or_default() {
             let schema = table.schema.as_ref().map(|it| it.value.clone()).unwrap_or_default();
             let mut mirror = Mirror::new(RemoteName { schema, table: table.name.value.clone() });
-            table_options::apply(&mut mirror, &table.options)?;
+            configure_mirror(&mut mirror, &table.options)?;
             mirrors.push(mirror);
         }
         let mut listed = source.list(named.map(|_| &mirrors[..]))?;
@@ -279,7 +280,7 @@ impl ScriptPlanner<'_> {
         let mut mirror = table
             .mirror()
             .ok_or_else(|| invalid(name.span, format!("'{name}' is not mirrored")))?;
-        table_options::apply(&mut mirror, options)?;
+        configure_mirror(&mut mirror, options)?;
         for listed in source.list(Some(std::slice::from_ref(&mirror)))? {
             table_options::check_columns(&mirror.selection, options, &listed)?;
             let refused = |reason| {

@@ -41,7 +41,10 @@ fn name_of(item: &str) -> (&str, &str) {
 }
 
 /// Changes a mirror by the options of a statement. An empty value resets an option.
-pub(super) fn apply(mirror: &mut Mirror, options: &[TableOption]) -> Result<(), SqlError> {
+///
+/// # Errors
+/// If an option is unknown or invalid.
+pub fn configure_mirror(mirror: &mut Mirror, options: &[TableOption]) -> Result<(), SqlError> {
     for TableOption { key, value, key_span, value_span } in options {
         let invalid = |expected: &str, found: &str| {
             let message = format!("option '{key}' takes {expected}, not '{found}'");

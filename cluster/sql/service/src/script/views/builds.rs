@@ -1,12 +1,12 @@
 //! What the leader knows of each build, and wakes its reconciler when the catalog changes for it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 
 use rainstorm_base::sync::lock;
 use rainstorm_base::time::TimestampMs;
-use rainstorm_catalog::{Materialization, Namespace, TableDefinition};
+use rainstorm_catalog::{Catalog, Materialization, Namespace, TableDefinition};
 use rainstorm_core::graph::JobGraph;
 use rainstorm_master::registry::job::{Freshness, Job};
 use rainstorm_pipelines::build::State;
@@ -29,8 +29,8 @@ pub(crate) struct Views {
     pub(super) have_moved: AtomicBool,
     /// Whether a mirrored table has had obstacles under this leader, so that views may be forbidden.
     pub(super) has_obstacles: AtomicBool,
-    /// The ids of the drafts whose statements are running.
-    pub(super) drafting: Mutex<BTreeSet<String>>,
+    /// The ids of the drafts whose statements are running. A draft of a switch has the definitions that it reads.
+    pub(super) drafting: Mutex<BTreeMap<String, Option<Arc<Catalog>>>>,
 }
 
 /// The views of the last version of the catalog.
@@ -108,6 +108,12 @@ impl Views {
     /// Returns whether every view is known to be on the timeline.
     pub(in crate::script) fn have_moved(&self) -> bool {
         self.have_moved.load(Ordering::Acquire)
+    }
+
+    /// Returns the definitions that the draft of a running switch reads.
+    pub(super) fn catalog_of_draft(&self, role: &Role) -> Option<Arc<Catalog>> {
+        let Role::Newest(view, record) = role else { return None };
+        view.is_draft_of_switch().then(|| lock(&self.drafting).get(&record.id)?.clone())?
     }
 
     pub(super) fn build(&self, name: &str) -> Option<Arc<Build>> {

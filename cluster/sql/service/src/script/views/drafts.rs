@@ -9,7 +9,7 @@ use std::sync::Arc;
 use arrow::array::{ArrayRef, RecordBatch, StringViewArray};
 use futures::{StreamExt as _, TryStreamExt as _};
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, Materialization, Relation, TableDefinition};
+use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_core::{Error, Result};
 use rainstorm_planner::Audience;
 use rainstorm_planner::steps::{ViewAction, ViewStep};
@@ -17,7 +17,7 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_timeline::{Definition, Timeline};
 
 use super::builds::{Build, Role, view_id};
-use super::seed::{Start, seed_directory};
+use super::seed::{Basis, Start, seed_directory};
 use super::stored::StoredBuild;
 use super::{dropped, hand_over};
 use crate::events::{Events, Stop, send, show};
@@ -29,12 +29,24 @@ use crate::script::pipelines::Pipelines;
 const SEEDS_MAX: usize = 5;
 
 /// Marks a draft as having a statement.
-struct Drafting<'a>(&'a Pipelines, &'a Materialization);
+pub(super) struct Drafting<'a>(&'a Pipelines, Materialization);
+
+impl<'a> Drafting<'a> {
+    /// `staged` has the definitions that the draft of a switch reads.
+    pub(super) fn new(
+        pipelines: &'a Pipelines,
+        record: &Materialization,
+        staged: Option<Arc<Catalog>>,
+    ) -> Self {
+        lock(&pipelines.views.drafting).insert(record.id.clone(), staged);
+        Self(pipelines, record.clone())
+    }
+}
 
 impl Drop for Drafting<'_> {
     fn drop(&mut self) {
         lock(&self.0.views.drafting).remove(&self.1.id);
-        self.0.views.newest(self.1).inspect(|build| build.wake.notify_one());
+        self.0.views.newest(&self.1).inspect(|build| build.wake.notify_one());
     }
 }
 
@@ -47,8 +59,10 @@ impl ScriptRun {
         events: &Events,
     ) -> Result<(), Stop> {
         let timeline = self.scripts.timeline().await?;
+        let catalog = &self.scripts.planner.catalog.snapshot().await?.catalog;
+        let basis = Basis::of(catalog, draft)?;
         let start =
-            Box::pin(self.scripts.pipelines.start_of(&timeline, draft, keeps_state)).await?;
+            Box::pin(self.scripts.pipelines.start_of(&timeline, draft, basis, keeps_state)).await?;
         let lines =
             start.lines.into_iter().chain(start.refusal.map(|why| format!("refused: {why}")));
         let warnings = start.needs_stored_joins.into_iter().chain(start.warning.as_deref());
@@ -69,21 +83,14 @@ impl ScriptRun {
         let (scripts, is_transient) =
             (&self.scripts, draft.draft().is_some_and(|it| it.is_transient));
         let record = draft.materialization().ok_or_else(|| dropped(&draft.name))?;
-        lock(&scripts.pipelines.views.drafting).insert(record.id.clone());
-        let _drafting = Drafting(&scripts.pipelines, &record);
+        let _drafting = Drafting::new(&scripts.pipelines, &record, None);
         let work = async {
             if is_transient {
                 scripts.pipelines.add_transient(draft).await?;
             }
             let audience = self.audience().await;
-            Box::pin(scripts.pipelines.seed_and_build(
-                draft,
-                &record,
-                keeps_state,
-                &audience,
-                events,
-            ))
-            .await?;
+            Box::pin(scripts.pipelines.seed_and_build(draft, None, keeps_state, &audience, events))
+                .await?;
             if is_transient { self.apply_draft(&record.id, events).await } else { Ok(()) }
         };
         let done = work.await;
@@ -154,7 +161,7 @@ impl Pipelines {
     pub(super) fn is_abandoned(&self, view: &TableDefinition, record: &Materialization) -> bool {
         let is_unbuilt = record.served.is_none() && !record.is_suspended;
         view.draft().is_some_and(|draft| draft.is_transient || is_unbuilt)
-            && !lock(&self.views.drafting).contains(&record.id)
+            && !lock(&self.views.drafting).contains_key(&record.id)
     }
 
     /// Drops a draft, unless it has been applied.
@@ -167,14 +174,18 @@ impl Pipelines {
         self.planner.change_catalog(discard).await
     }
 
-    fn why_not_current(&self, draft: &TableDefinition, audience: &Audience) -> Option<String> {
+    pub(super) fn why_not_current(
+        &self,
+        draft: &TableDefinition,
+        audience: &Audience,
+    ) -> Option<String> {
         let record = draft.materialization()?;
         let quoting = Quoting::allowed_if(audience.may_read_inputs(&draft.name, &record));
         let fault = self.fault_of(&record).map(|fault| fault.shown(quoting).predicate());
         fault.or_else(|| (record.served != Some(record.build)).then(|| "is being built".to_owned()))
     }
 
-    async fn add_transient(&self, draft: &Arc<TableDefinition>) -> Result<()> {
+    pub(super) async fn add_transient(&self, draft: &Arc<TableDefinition>) -> Result<()> {
         let add = |mut catalog: Catalog| {
             let other = catalog.exact_table(&draft.name);
             let is_left_over = |it: &Arc<TableDefinition>| {
@@ -204,24 +215,29 @@ impl Pipelines {
         if aggregates.is_empty() { Ok(()) } else { self.planner.change_catalog(record).await }
     }
 
-    async fn seed_and_build(
+    /// Builds a draft that is in the catalog. The draft of a switch needs a `given` basis.
+    pub(super) async fn seed_and_build(
         self: &Arc<Self>,
         draft: &TableDefinition,
-        record: &Materialization,
+        given: Option<Basis<'_>>,
         keeps_state: bool,
         audience: &Audience,
         events: &Events,
     ) -> Result<(), Stop> {
         let timeline = self.timeline().await?;
+        let record = draft.materialization().ok_or_else(|| dropped(&draft.name))?;
         // The script may have renamed the draft or one of its inputs.
         let catalog = &self.planner.catalog.snapshot().await?.catalog;
         let draft = catalog.view_with_id(&record.id).ok_or_else(|| dropped(&draft.name))?;
-        let name = catalog.original_of(draft).map_or(&draft.name, |original| &original.name);
+        let original = given.map_or_else(|| catalog.original_of(draft), |basis| basis.original);
+        let name = original.map_or(&draft.name, |original| &original.name);
         let refused =
             |why: &str| Error::Invalid(format!("cannot replace materialized view '{name}': {why}"));
         let build = Build::new(&record.build_name(record.build));
         for _ in 0..SEEDS_MAX {
-            let mut start = Box::pin(self.start_of(&timeline, draft, keeps_state)).await?;
+            let now = self.planner.catalog.snapshot().await?;
+            let basis = given.map_or_else(|| Basis::of(&now.catalog, draft), Ok)?;
+            let mut start = Box::pin(self.start_of(&timeline, draft, basis, keeps_state)).await?;
             if let Some(why) = &start.refusal {
                 return Err(refused(why).into());
             }

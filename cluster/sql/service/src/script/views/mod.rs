@@ -6,6 +6,7 @@
 //!
 //! - `steps`: the statements, which wait for the reconcilers
 //! - `drafts`, `seed`, `diff`: give a view another query, from what the old one has stored
+//! - `switch`: builds several drafts, and applies them together with the definitions that they use
 //! - `warnings`: what other statements are told about views that are out of date
 //! - `indexes`: the indexes that delta joins read
 //! - `status`: the rows of `rainstorm.materialized_views`
@@ -38,6 +39,7 @@ mod seed;
 pub(crate) mod status;
 mod steps;
 mod stored;
+pub(super) mod switch;
 mod unique;
 mod wait;
 pub(super) mod warnings;
@@ -49,7 +51,7 @@ use std::sync::atomic::Ordering;
 
 use object_store::path::Path;
 use rainstorm_base::sync::lock;
-use rainstorm_catalog::{Catalog, Materialization, Relation, TableDefinition};
+use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::CheckpointStore;

@@ -100,7 +100,8 @@ impl Reconciler {
             let index = self.pipelines.view_index().await?;
             (Arc::clone(&index.snapshot), index.role_of(&self.build))
         };
-        let catalog = &snapshot.catalog;
+        let staged = self.pipelines.views.catalog_of_draft(&role);
+        let catalog = staged.as_deref().unwrap_or(&snapshot.catalog);
         let role = after_handovers(&self.timeline, &self.build.url, role, catalog).await?;
         let newest = match &role {
             Role::Newest(view, record) => Some(Newest { view, record, catalog }),

@@ -55,8 +55,26 @@ struct Original {
     read_until_ms: TimestampMs,
 }
 
+/// The definitions with which a draft is planned, and the view whose state it may take over.
+#[derive(Clone, Copy)]
+pub(super) struct Basis<'a> {
+    pub(super) catalog: &'a Catalog,
+    pub(super) original: Option<&'a Arc<TableDefinition>>,
+}
+
+impl<'a> Basis<'a> {
+    /// Returns the basis of a draft that names its original.
+    pub(super) fn of(catalog: &'a Catalog, draft: &TableDefinition) -> Result<Self> {
+        let gone =
+            || Error::Invalid("the view has been dropped or replaced in the meantime".to_owned());
+        Ok(Self { catalog, original: Some(catalog.original_of(draft).ok_or_else(gone)?) })
+    }
+}
+
 /// How a draft starts.
 pub(super) struct Start {
+    /// The tables that it reads from the beginning, or `None` if it takes over nothing.
+    pub(super) unread: Option<Vec<String>>,
     /// What is kept and what is read again.
     pub(super) lines: Vec<String>,
     /// Why it cannot start, if it cannot.
@@ -106,17 +124,21 @@ impl Pipelines {
         self: &Arc<Self>,
         timeline: &Arc<Timeline>,
         draft: &TableDefinition,
+        Basis { catalog, original }: Basis<'_>,
         keeps_state: bool,
     ) -> Result<Start, Stop> {
-        let catalog = &self.planner.catalog.snapshot().await?.catalog;
+        let shared = &self.planner.catalog.snapshot().await?.catalog;
         let record = draft.materialization().ok_or_else(|| dropped(&draft.name))?;
-        let gone =
-            || Error::Invalid("the view has been dropped or replaced in the meantime".to_owned());
-        let mut original =
-            Box::pin(self.original(timeline, catalog.original_of(draft).ok_or_else(gone)?)).await?;
+        let relation = relation_of_newest(draft, &record).ok_or_else(|| dropped(&draft.name))?;
         let build = Build::new(&record.build_name(record.build));
         let stored = StoredBuild { pipelines: self, build: &build, timeline };
         let (definitions, mut request) = stored.new_job(draft, &record, catalog).await?;
+        let Some(original) = original else {
+            let origins = Box::pin(self.origins(draft, &record, catalog)).await;
+            origins.unwrap_or_default().record_in(&mut request);
+            return Ok(Start::without_state(relation, definitions, request));
+        };
+        let mut original = Box::pin(self.original(timeline, original)).await?;
         let job = (&definitions, &request);
         let mut best =
             Box::pin(self.best_candidate(timeline, &original, job, Some(&build.name), keeps_state))
@@ -124,7 +146,7 @@ impl Pipelines {
         let mut needs_stored_joins = None;
         if keeps_state
             && !best.repeated.is_empty()
-            && Box::pin(self.assume_stored_joins(&mut original, catalog, timeline)).await?
+            && Box::pin(self.assume_stored_joins(&mut original, shared, timeline)).await?
         {
             best = Box::pin(self.best_candidate(timeline, &original, job, None, true)).await?;
             needs_stored_joins = Some(STORES_JOINS);
@@ -143,10 +165,11 @@ impl Pipelines {
                 Box::pin(self.origins_of_draft((draft, &record), catalog, &original, &best)).await;
             origins.map(|origins| origins.record_in(&mut request)).err()
         };
-        let relation = relation_of_newest(draft, &record).ok_or_else(|| dropped(&draft.name))?;
+        let unread = best.repeated.iter().map(|(table, _)| table).chain(&best.added).cloned();
         let held = original.held.filter(|_| best.seed.is_some());
         let warning = best.warning(draft).filter(|_| refusal.is_none());
         Ok(Start {
+            unread: Some(unread.collect()),
             lines: best.lines,
             warning,
             late: best.late,
@@ -298,6 +321,26 @@ impl Pipelines {
 }
 
 impl Start {
+    fn without_state(
+        relation: Arc<Definition>,
+        definitions: Catalog,
+        request: ExecuteRequest,
+    ) -> Self {
+        Self {
+            unread: None,
+            lines: Vec::new(),
+            refusal: None,
+            warning: None,
+            late: Default::default(),
+            needs_stored_joins: None,
+            relation,
+            definitions,
+            request,
+            seed: None,
+            held: None,
+        }
+    }
+
     /// Writes the seed and submits the job. Returns `false`, and submits nothing, if the original has
     /// deleted a state file of the held checkpoint meanwhile.
     pub(super) async fn submit(
