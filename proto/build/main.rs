@@ -15,7 +15,7 @@ use protox::prost::Message as _;
 use protox::prost_reflect::prost_types::FileDescriptorSet;
 use tonic_prost_build::Builder;
 
-const FILES: [&str; 14] = [
+const FILES: [&str; 15] = [
     "chunks.proto",
     "client.proto",
     "files.proto",
@@ -26,6 +26,7 @@ const FILES: [&str; 14] = [
     "masters.proto",
     "membership.proto",
     "monitor.proto",
+    "projects.proto",
     "queries.proto",
     "replicas.proto",
     "session.proto",

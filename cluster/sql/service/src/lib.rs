@@ -104,6 +104,10 @@ pub use self::script::expiry::ListedDroppedTable;
 #[doc(hidden)]
 pub use self::script::pipelines::report::PipelineReport;
 #[doc(hidden)]
+pub use self::script::project::{
+    Answer, JobFit, JobStanding, NewVersion, Preview, ProjectHost, ProjectRecord, SubmittedJob,
+};
+#[doc(hidden)]
 pub use self::script::sources::{health::SourceHealth, remote_log::BusyLogRows};
 #[doc(hidden)]
 pub use self::script::views::indexes::ViewIndex;

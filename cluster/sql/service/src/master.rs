@@ -95,6 +95,7 @@ impl Master {
                 retention_changes: tokio::sync::Notify::new(),
                 pipelines,
                 sessions,
+                project_turn: Arc::default(),
                 plans: Plans::default(),
                 statistics: Statistics::default(),
                 leases: script::replicas::Leases::default(),
@@ -169,6 +170,12 @@ impl Master {
     #[boxed]
     pub async fn dropped_tables(&self) -> Result<Vec<ListedDroppedTable>, Error> {
         self.scripts.dropped_tables().await
+    }
+
+    /// Returns the access for one project. Its warnings and its progress go to `events`, and it stops when that closes.
+    #[doc(hidden)]
+    pub fn project_host(&self, events: crate::events::Events) -> script::project::ProjectHost {
+        script::project::ProjectHost::new(&self.scripts, self.dialects.all, events)
     }
 
     /// Lists all jobs with their tasks, newest first.

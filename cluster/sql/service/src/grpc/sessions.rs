@@ -55,13 +55,7 @@ impl SessionsService for SessionApi {
         &self,
         request: Request<CloseSessionRequest>,
     ) -> Result<Response<CloseSessionReply>, Status> {
-        let (master, CloseSessionRequest { session }) = (leader(&self.0)?, request.into_inner());
-        let sessions = &master.scripts.planner.sessions;
-        if let Some(open) = sessions.get(&session).and_then(|state| state.settings.transaction()) {
-            master.scripts.sessions.transactions.close(&open.id);
-        }
-        sessions.close(&session);
-        master.scripts.sessions.clients.close(&session);
+        leader(&self.0)?.scripts.close_session(&request.into_inner().session);
         Ok(Response::new(CloseSessionReply {}))
     }
 }

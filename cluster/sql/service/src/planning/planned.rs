@@ -159,7 +159,7 @@ impl Planned {
     }
 
     /// Returns the jobs that take checkpoints, with their semantics.
-    pub(super) fn durable_jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
+    pub(crate) fn durable_jobs(&self) -> impl Iterator<Item = (&JobPlan, Semantics)> {
         self.jobs().filter(|(plan, _)| is_durable(plan))
     }
 

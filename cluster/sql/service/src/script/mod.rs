@@ -23,6 +23,7 @@
 //! - [`replicas`]: feeds the masters that serve reads beside the leader
 //! - [`full_disk`]: removes rows although the disks are full
 //! - [`sessions`], [`caller`]: the sessions of clients, and that of one script
+//! - [`project`]: the leader as projects use it
 //! - [`history`]: reads the past of relations
 //! - [`host`]: the effects of the functions of `pg_catalog`
 //! - [`conclusion`], [`resume`]: record how a submitted script stopped, and resume it on a new
@@ -56,6 +57,7 @@ mod pipeline;
 pub(crate) mod pipelines;
 mod plan;
 pub(crate) mod plans;
+pub(crate) mod project;
 pub(crate) mod purge;
 pub(crate) mod reading;
 mod remove;
@@ -146,6 +148,8 @@ pub(crate) struct Scripts {
     pub(crate) purges: Arc<Purges>,
     pub(crate) temporaries: temporary::Temporaries,
     pub(crate) retention_changes: tokio::sync::Notify,
+    /// Locked while a project is applied.
+    pub(crate) project_turn: Arc<tokio::sync::Mutex<()>>,
     pub(crate) plans: Plans,
     pub(crate) statistics: Statistics,
     pub(crate) leases: replicas::Leases,

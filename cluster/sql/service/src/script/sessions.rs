@@ -148,6 +148,16 @@ impl Sessions {
 }
 
 impl Scripts {
+    /// Discards a session, and rolls its transaction back.
+    pub(crate) fn close_session(&self, session: &str) {
+        let sessions = &self.planner.sessions;
+        if let Some(open) = sessions.get(session).and_then(|state| state.settings.transaction()) {
+            self.sessions.transactions.close(&open.id);
+        }
+        sessions.close(session);
+        self.sessions.clients.close(session);
+    }
+
     /// Starts a client's request, and returns its events. Dropping them cancels it.
     pub(crate) fn start_request(
         self: Arc<Self>,

@@ -1,0 +1,197 @@
+//! Compares a source with its declaration. That needs its database only if it gains tables.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use rainstorm_catalog::{Catalog, Mirror, SourceDefinition, TableDefinition, short_name, text_sql};
+use rainstorm_core::wording::identifier_sql;
+use rainstorm_parser::syntax::{
+    PipelineCommand, RemoteTable, SourceCommand, Statement, TableOption, ViewCommand,
+};
+use rainstorm_planner::configure_mirror;
+use rainstorm_proto::current::projects::ProjectFile;
+
+use super::comparison::Comparison;
+use super::{Action, Change, Step};
+use crate::MIRROR_SUFFIX;
+use crate::declaration::{Declaration, Project};
+use crate::object::Kind;
+use crate::problem::Result;
+
+/// The options of a mirrored table. An empty value resets one.
+const TABLE_OPTIONS: [&str; 3] = ["exclude-columns", "column-types", "on-error"];
+
+fn options_sql<'a>(options: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+    let options: Vec<_> =
+        options.map(|(key, value)| format!("{} = {}", text_sql(key), text_sql(value))).collect();
+    options.join(", ")
+}
+
+impl Comparison<'_> {
+    pub(super) fn compare_source(&mut self, declaration: &Declaration) -> Result<()> {
+        let Declaration { object, place, statement } = declaration;
+        let mut change = Change::new(Action::Created);
+        let mut dropped = Vec::new();
+        if let Some(present) = self.actual.source_named(&object.name).cloned()
+            && let Statement::Materialized(command) = statement
+            && let ViewCommand::Pipeline(command) = &**command
+            && let PipelineCommand::Source(_, SourceCommand::Create { options, tables, .. }) =
+                &**command
+        {
+            let mut reasons =
+                Vec::from_iter(self.alter_source_options(declaration, &present, options)?);
+            if let Some(tables) = tables {
+                dropped = self.alter_source_tables(declaration, &present, tables, &mut reasons)?;
+            }
+            let loss =
+                (!dropped.is_empty()).then(|| format!("its copies of {}", dropped.join(", ")));
+            change = Change { loss, ..Change::altered(reasons) };
+        } else {
+            self.run_before(object, place.sql())?;
+            "copies its tables".clone_into(&mut change.cost);
+        }
+        if let Some(source) = self.actual.source_named(&object.name) {
+            self.staged.put_schema(source.name());
+            self.staged.put_source(source.clone());
+            let tables = self.actual.tables_of_source(&source.record.id);
+            for table in tables.filter(|table| !dropped.contains(&table.name)) {
+                self.staged.put_table(Arc::clone(table));
+            }
+        }
+        self.plan.changes.insert(object.clone(), change);
+        Ok(())
+    }
+
+    fn alter_source_options(
+        &mut self,
+        Declaration { object, place, .. }: &Declaration,
+        present: &SourceDefinition,
+        options: &[TableOption],
+    ) -> Result<Option<String>> {
+        let mut stored = present.record.options.clone();
+        stored.insert("connector".to_owned(), present.record.connector.clone());
+        let wanted: BTreeMap<_, _> =
+            options.iter().map(|option| (&*option.key, &*option.value)).collect();
+        if let Some(key) = stored.keys().find(|key| !wanted.contains_key(key.as_str())) {
+            let problem = place.problem(format!("{object} cannot lose its option '{key}'"));
+            return Err(problem.with_help("give the option its default value"));
+        }
+        let changed = wanted
+            .into_iter()
+            .filter(|(key, value)| stored.get(*key).is_none_or(|own| own != value));
+        let changed: Vec<_> = changed.collect();
+        if changed.is_empty() {
+            return Ok(None);
+        }
+        let sql = format!(
+            "ALTER SOURCE {} SET ({})",
+            identifier_sql(&object.name),
+            options_sql(changed.iter().copied())
+        );
+        self.run_before(object, place.derived(sql))?;
+        let keys: Vec<_> = changed.iter().map(|(key, _)| text_sql(key)).collect();
+        Ok(Some(format!("its options change: {}", keys.join(", "))))
+    }
+
+    /// Returns the names of the tables that the source loses.
+    fn alter_source_tables(
+        &mut self,
+        Declaration { object, place, .. }: &Declaration,
+        present: &SourceDefinition,
+        tables: &[RemoteTable],
+        reasons: &mut Vec<String>,
+    ) -> Result<Vec<String>> {
+        let source = identifier_sql(&object.name);
+        let mut unmatched: Vec<Arc<TableDefinition>> =
+            self.actual.tables_of_source(&present.record.id).cloned().collect();
+        for table in tables {
+            let own = &table.alias.as_ref().unwrap_or(&table.name).value;
+            let options = || table.options.iter().map(|option| (&*option.key, &*option.value));
+            let position = unmatched
+                .iter()
+                .position(|known| short_name(&known.name).eq_ignore_ascii_case(own));
+            let Some((known, mirror)) = position
+                .map(|index| unmatched.remove(index))
+                .and_then(|known| Some((known.name.clone(), known.mirror()?)))
+            else {
+                let parts = table
+                    .schema
+                    .iter()
+                    .chain([&table.name])
+                    .map(|part| identifier_sql(&part.value));
+                let alias = table
+                    .alias
+                    .as_ref()
+                    .map(|_| format!(" AS {}", identifier_sql(own)))
+                    .unwrap_or_default();
+                let with = if table.options.is_empty() {
+                    String::new()
+                } else {
+                    format!(" WITH ({})", options_sql(options()))
+                };
+                let sql = format!(
+                    "ALTER SOURCE {source} ADD TABLE {}{alias}{with}",
+                    parts.collect::<Vec<_>>().join(".")
+                );
+                self.run_before(object, place.derived(sql))?;
+                reasons.push(format!("table '{own}' is added and copied"));
+                continue;
+            };
+            if !mirror.remote.table.eq_ignore_ascii_case(&table.name.value)
+                || table
+                    .schema
+                    .as_ref()
+                    .is_some_and(|schema| !mirror.remote.schema.eq_ignore_ascii_case(&schema.value))
+            {
+                let problem = place.problem(format!(
+                    "table '{known}' mirrors {}, and cannot mirror another",
+                    mirror.remote
+                ));
+                return Err(problem.with_help("give the new table another name with AS"));
+            }
+            let mut wanted = Mirror::new(mirror.remote.clone());
+            configure_mirror(&mut wanted, &table.options)
+                .map_err(|error| place.place(error, true))?;
+            if wanted.selection != mirror.selection || wanted.on_error != mirror.on_error {
+                let all: BTreeMap<_, _> =
+                    TABLE_OPTIONS.map(|key| (key, "")).into_iter().chain(options()).collect();
+                let sql = format!(
+                    "ALTER SOURCE {source} ALTER TABLE {} SET ({})",
+                    identifier_sql(own),
+                    options_sql(all.into_iter())
+                );
+                self.run_before(object, place.derived(sql))?;
+                reasons.push(format!("the options of table '{own}' change, so it is copied again"));
+            }
+        }
+        for table in &unmatched {
+            let sql = format!(
+                "ALTER SOURCE {source} DROP TABLE {}",
+                identifier_sql(short_name(&table.name))
+            );
+            self.later.push(Step { object: object.clone(), sql: place.derived(sql) });
+            reasons.push(format!("table '{}' is dropped", short_name(&table.name)));
+        }
+        Ok(unmatched.iter().map(|table| table.name.clone()).collect())
+    }
+}
+
+/// Returns for each source of a project the file from which tests take the columns of its tables.
+pub(super) fn mirror_files(project: &Project, catalog: &Catalog) -> Vec<ProjectFile> {
+    let file = |declaration: &Declaration| {
+        let source = catalog.source_named(&declaration.object.name)?;
+        let mut text = format!(
+            "-- The tables of the source {}, for tests. `rainstorm test --declare` writes this file.\nCREATE SCHEMA {};\n",
+            source.name(),
+            identifier_sql(source.name())
+        );
+        for table in catalog.tables_of_source(&source.record.id) {
+            let mut table = TableDefinition::clone(table);
+            table.columns = table.visible_columns().into_iter().cloned().collect();
+            text.extend(["\n", &table.sql_without_options(), ";\n"]);
+        }
+        let name = source.name().replace(|character: char| !character.is_alphanumeric(), "_");
+        Some(ProjectFile { name: name + MIRROR_SUFFIX, text })
+    };
+    project.of_kind(Kind::Source).filter_map(file).collect()
+}

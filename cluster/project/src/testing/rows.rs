@@ -1,0 +1,86 @@
+//! Compares the rows of a relation with those that a test expects.
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+
+use arrow::array::{Array, ArrayRef};
+use arrow::compute::{CastOptions, cast_with_options};
+use arrow::datatypes::DataType;
+use arrow::error::ArrowError;
+use arrow::util::display::{ArrayFormatter, FormatOptions};
+use rainstorm_catalog::text_sql;
+use rainstorm_sql_service::Answer;
+
+/// How many missing rows are shown, and how many extra ones.
+const SHOWN_ROWS_MAX: usize = 20;
+
+/// Says which rows are missing and which are extra, if any. The order of the rows does not matter.
+pub(super) fn differences(
+    expected: &Answer,
+    actual: &Answer,
+) -> Result<Option<String>, ArrowError> {
+    let types: Vec<_> = actual.schema.fields().iter().map(|field| field.data_type()).collect();
+    let mut counts = BTreeMap::<String, i64>::new();
+    for (answer, weight) in [(expected, -1), (actual, 1)] {
+        for batch in &answer.rows {
+            let columns = batch.columns().iter().zip(&types).map(|(column, to)| texts(column, to));
+            let columns = columns.collect::<Result<Vec<_>, _>>()?;
+            for row in 0..batch.num_rows() {
+                let values: Vec<_> = columns.iter().map(|column| column[row].as_str()).collect();
+                *counts.entry(values.join(", ")).or_default() += weight;
+            }
+        }
+    }
+    let mut text = String::new();
+    for (label, sign) in [("missing", -1), ("extra  ", 1)] {
+        let rows: Vec<_> = counts.iter().filter(|(_, count)| count.signum() == sign).collect();
+        for (row, count) in rows.iter().take(SHOWN_ROWS_MAX) {
+            let times =
+                if count.abs() > 1 { format!(" {} times", count.abs()) } else { String::new() };
+            // Writing into a string does not fail.
+            let _ = write!(text, "\n  {label} ({row}){times}");
+        }
+        if rows.len() > SHOWN_ROWS_MAX {
+            let _ = write!(text, "\n  {label} {} more", rows.len() - SHOWN_ROWS_MAX);
+        }
+    }
+    let names: Vec<_> = actual.schema.fields().iter().map(|field| field.name().as_str()).collect();
+    Ok((!text.is_empty()).then(|| format!("\n  columns ({}){text}", names.join(", "))))
+}
+
+/// Formats values in a type. One that the type cannot hold keeps its own form, and so equals no actual value.
+fn texts(values: &ArrayRef, to: &DataType) -> Result<Vec<String>, ArrowError> {
+    let convert = |values: &dyn Array, to: &DataType| {
+        cast_with_options(values, to, &CastOptions { safe: false, ..CastOptions::default() })
+    };
+    let own = formatted(values)?;
+    if values.data_type() == to {
+        return Ok(own);
+    }
+    let converted = |(row, own): (usize, String)| {
+        let Ok(value) = convert(&values.slice(row, 1), to) else { return Ok(own) };
+        let is_exact = values.data_type().is_string()
+            || convert(&value, values.data_type())
+                .ok()
+                .map(|back| formatted(&back))
+                .transpose()?
+                .is_none_or(|back| back[0] == own);
+        Ok(if is_exact { formatted(&value)?.swap_remove(0) } else { own })
+    };
+    own.into_iter().enumerate().map(converted).collect()
+}
+
+fn formatted(values: &ArrayRef) -> Result<Vec<String>, ArrowError> {
+    let options = FormatOptions::new()
+        .with_null("NULL")
+        .with_timestamp_format(Some("%Y-%m-%d %H:%M:%S%.f"))
+        .with_timestamp_tz_format(Some("%Y-%m-%d %H:%M:%S%.f%:z"));
+    let formatter = ArrayFormatter::try_new(values, &options)?;
+    let data_type = values.data_type();
+    let has_quotes = data_type.is_string() || data_type.is_temporal();
+    let text = |row| {
+        let text = formatter.value(row).try_to_string()?;
+        Ok(if has_quotes && values.is_valid(row) { text_sql(&text) } else { text })
+    };
+    (0..values.len()).map(text).collect()
+}
