@@ -87,6 +87,13 @@ impl Cluster {
         self.node.address().to_owned()
     }
 
+    /// Returns the master.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn master(&self) -> Option<Arc<rainstorm_sql_service::Master>> {
+        self.node.master()
+    }
+
     /// Returns a client, which connects on first use.
     ///
     /// # Panics

@@ -51,6 +51,9 @@ const ALL: &[&str] = &[
     "run",
     "submit",
     "check",
+    "test",
+    "plan",
+    "apply",
     "jobs",
     "cancel",
     "savepoint",
@@ -83,7 +86,7 @@ const SETTINGS: &[Setting] = &[
     Setting {
         name: "dialect",
         variable: "RAINSTORM_DIALECT",
-        commands: &["sql", "run", "submit", "check", "master", "local"],
+        commands: &["sql", "run", "submit", "check", "test", "plan", "apply", "master", "local"],
     },
     Setting {
         name: "http-allow-origin",

@@ -13,6 +13,7 @@ use rainstorm_net::route::{Route, leader_of};
 use rainstorm_node::embedded::{self, Cluster};
 use rainstorm_proto::client::ListAdminStatesRequest;
 use rainstorm_proto::client::client_client::ClientClient;
+use rainstorm_proto::current::projects::projects_client::ProjectsClient;
 use rainstorm_proto::masters::DescribeRequest;
 use rainstorm_proto::masters::masters_client::MastersClient;
 use rainstorm_proto::membership::membership_client::MembershipClient;
@@ -39,6 +40,7 @@ pub(crate) struct ClusterClient {
     pub(crate) client: ClientClient<ClientConnection>,
     pub(crate) sessions: SessionsClient<ClientConnection>,
     pub(crate) statements: StatementsClient<ClientConnection>,
+    pub(crate) projects: ProjectsClient<ClientConnection>,
     /// The leader's address.
     pub(crate) address: String,
     /// The nodes to ask for the next leader.
@@ -60,9 +62,14 @@ impl ClusterClient {
         Ok(())
     }
 
+    /// Returns whether the cluster runs in this process.
+    pub(crate) fn is_embedded(&self) -> bool {
+        self.embedded.is_some()
+    }
+
     /// Disconnects, and stops the cluster if it is embedded.
     pub(crate) async fn close(self) {
-        drop((self.client, self.sessions, self.statements));
+        drop((self.client, self.sessions, self.statements, self.projects));
         if let Some(cluster) = self.embedded {
             cluster.stop().await;
         }
@@ -185,8 +192,18 @@ async fn connect_client(address: String, context: &Context) -> Result<ClusterCli
         SessionsClient::new(channel.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
     let statements =
         StatementsClient::new(channel.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
+    let projects =
+        ProjectsClient::new(channel.clone()).max_decoding_message_size(MAX_MESSAGE_BYTES);
     let client = ClientClient::new(channel).max_decoding_message_size(MAX_MESSAGE_BYTES);
-    Ok(ClusterClient { client, sessions, statements, address: leader, contacts, embedded: None })
+    Ok(ClusterClient {
+        client,
+        sessions,
+        statements,
+        projects,
+        address: leader,
+        contacts,
+        embedded: None,
+    })
 }
 
 /// Returns the leader's address, or `None` if the node that sent `known` is the leader.

@@ -22,6 +22,8 @@ pub(crate) enum CliError {
     Reported,
     /// The output may be incomplete, and a warning has been printed. Exit status 2.
     Incomplete,
+    /// A plan has changes, and has been printed. Exit status 3.
+    HasChanges,
     /// The user pressed Ctrl-C. Exit status 130.
     Interrupted,
     /// The reader closed standard output. Nothing is printed. Exit status 141.
@@ -72,6 +74,7 @@ impl CliError {
             }
             Self::Reported => ExitCode::FAILURE,
             Self::Incomplete => ExitCode::from(2),
+            Self::HasChanges => ExitCode::from(3),
             // What a shell reports of SIGINT and SIGPIPE.
             Self::Interrupted => ExitCode::from(130),
             Self::OutputClosed => ExitCode::from(141),

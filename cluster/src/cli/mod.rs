@@ -52,6 +52,7 @@ use rainstorm_core::secret::SecretKeys;
 use rainstorm_net::key::ClusterKey;
 use rainstorm_net::local::LocalAccess;
 use rainstorm_node::ClientAccess;
+use tracing_subscriber::filter::LevelFilter;
 
 use self::args::{Arguments, Command, StderrFormat};
 use self::context::Context;
@@ -87,7 +88,10 @@ pub fn main_in(
         Some(Command::Local(local) | Command::Demo(local)) => local.stderr_format,
         _ => StderrFormat::Text,
     };
-    logging::init(format == StderrFormat::Json);
+    // A test provokes warnings on purpose, and shows them itself if it fails.
+    let is_test = matches!(arguments.command, Some(Command::Test(_)));
+    let level = if is_test { LevelFilter::ERROR } else { LevelFilter::WARN };
+    logging::init(format == StderrFormat::Json, level);
     rainstorm_node::register_connectors();
     Permissions::change(|permissions| {
         permissions.python_functions = arguments.python_functions;
@@ -156,6 +160,9 @@ fn run(arguments: Arguments, context: &Context) -> Result<()> {
         Command::Sql(sql) => command::sql(sql, context),
         Command::Run(run) => runtime.block_on(command::run(run, context)),
         Command::Check(check) => runtime.block_on(command::check(check, context)),
+        Command::Test(test) => runtime.block_on(command::test(&test, context)),
+        Command::Plan(plan) => runtime.block_on(command::plan(&plan, false, context)),
+        Command::Apply(plan) => runtime.block_on(command::plan(&plan, true, context)),
         Command::Submit(submit) => runtime.block_on(command::submit(submit, context)),
         Command::Jobs(jobs) => runtime.block_on(command::jobs(&jobs, context)),
         Command::Cancel(cancel) => runtime.block_on(command::cancel(&cancel, context)),

@@ -47,6 +47,7 @@ const CRATES: &[&str] = &[
     "cluster/worker",
     "cluster/master",
     "cluster/sql/service",
+    "cluster/project",
     "cluster/pgwire",
     "cluster/http",
     "cluster/sql",

@@ -198,6 +198,7 @@ pub(super) fn serve(
         .add_optional_service(parts.current.clone().map(client_service))
         .add_optional_service(parts.current.clone().map(session_service))
         .add_optional_service(parts.current.clone().map(statement_service))
+        .add_optional_service(parts.current.clone().map(rainstorm_project::project_service))
         .add_optional_service(parts.current.clone().map(user_service))
         .add_optional_service(parts.current.clone().map(ingest_service))
         .add_optional_service(parts.current.clone().map(current_worker_service))

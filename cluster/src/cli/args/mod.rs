@@ -7,6 +7,7 @@ mod logs;
 mod memory;
 mod nexmark;
 mod nodes;
+mod project;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -27,6 +28,7 @@ pub(crate) use self::nodes::{
     Decommission, Directory, Drain, Local, Maintenance, Master, Masters, MastersCommand, Members,
     PublicListener, Ring, StderrFormat, Worker,
 };
+pub(crate) use self::project::{Plan, PlanFormat, ProjectOptions, Test};
 use super::config::ConfigFile;
 use super::output::Format;
 
@@ -141,7 +143,7 @@ processes. The data directory stays until you delete it.";
 
 #[derive(Debug, Subcommand)]
 pub(crate) enum Command {
-    /// Run SQL interactively, from -c or from standard input
+    /// Run SQL interactively, from -c, from a file or from standard input
     Sql(Sql),
     /// Run a SQL script and print its results
     Run(Run),
@@ -149,6 +151,14 @@ pub(crate) enum Command {
     Submit(Submit),
     /// Plan a SQL script without running it, and report errors and warnings
     Check(Check),
+    /// Run the tests of a project, which is a directory of SQL files
+    Test(Test),
+    /// Compare a project with the cluster, and say what `apply` would do
+    #[command(after_help = project::PLAN_EXAMPLES)]
+    Plan(Plan),
+    /// Make the cluster match a project
+    #[command(after_help = project::APPLY_EXAMPLES)]
+    Apply(Plan),
     /// List jobs, newest first
     Jobs(Jobs),
     /// Cancel a running job and wait until it has stopped
@@ -234,9 +244,10 @@ const SQL_EXAMPLES: &str = "\
 Examples:
   rainstorm sql     open the prompt; type \\? for help
   rainstorm sql -c 'SELECT 1 + 1 AS two'
+  rainstorm sql -f views.sql
   echo 'SHOW TABLES;' | rainstorm sql --format csv
 
-All statements of one -c are planned before any of them runs. So are statements that end on the same
+All statements of one -c or -f are planned before any of them runs. So are statements that end on the same
 line of standard input; they run as soon as that line is read. The first error ends the command.
 Tables and views are stored in the catalog and outlive the session; SHOW TABLES lists them.";
 
@@ -246,6 +257,9 @@ pub(crate) struct Sql {
     /// Run these statements and exit; may be repeated
     #[arg(short = 'c', long = "command", value_name = "SQL", allow_hyphen_values = true)]
     pub(crate) texts: Vec<String>,
+    /// Run the statements of this file and exit; may be repeated
+    #[arg(short = 'f', long = "file", value_name = "FILE.sql", conflicts_with = "texts")]
+    pub(crate) files: Vec<PathBuf>,
     /// Output format
     #[arg(long, value_enum, default_value = "table")]
     pub(crate) format: Format,

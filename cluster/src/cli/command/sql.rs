@@ -1,4 +1,4 @@
-//! `rainstorm sql`: statements from the prompt, from -c, or from standard input.
+//! `rainstorm sql`: statements from the prompt, from -c, from files, or from standard input.
 
 use std::io::{self, BufRead, IsTerminal};
 
@@ -17,12 +17,15 @@ const QUEUED_LINES: usize = 16;
 /// Runs statements in a new session on the shared catalog. Blocks, so it must not be called on a
 /// runtime thread.
 pub(crate) fn sql(sql: Sql, context: &Context) -> Result<()> {
-    if sql.texts.is_empty() && io::stdin().is_terminal() {
+    if sql.texts.is_empty() && sql.files.is_empty() && io::stdin().is_terminal() {
         return repl::run(sql, context);
     }
     let texts = sql.texts.clone();
+    let files = sql.files.clone();
     let mut session = Session::start(sql, context, false)?;
-    let result = if texts.is_empty() {
+    let result = if !files.is_empty() {
+        files.iter().try_for_each(|file| session.include(file).into_result())
+    } else if texts.is_empty() {
         run_stdin(&mut session, context)
     } else {
         texts.iter().try_for_each(|text| handle(&mut session, text).map(drop))

@@ -17,12 +17,12 @@ use crate::cli::stderr::write_json_from_now_on;
 
 /// Installs the global subscriber. With `as_json`, all that goes to standard error is JSON.
 ///
-/// Standard error gets warnings and errors, or what `RAINSTORM_LOG` selects. The stored log of a
+/// Standard error gets the lines from `level` up, or what `RAINSTORM_LOG` selects. The stored log of a
 /// node in this process always gets Rainstorm's lines down to DEBUG, and others down to INFO.
-pub(super) fn init(as_json: bool) {
+pub(super) fn init(as_json: bool, level: LevelFilter) {
     let filter = std::env::var("RAINSTORM_LOG").ok().map(|filter| old_targets::translate(&filter));
     let shown = filter.and_then(|filter| EnvFilter::builder().parse(filter).ok());
-    let shown = shown.unwrap_or_else(|| format!("warn,{EVENTS}=off").into());
+    let shown = shown.unwrap_or_else(|| format!("{level},{EVENTS}=off").into());
     let to_stderr = tracing_subscriber::fmt::layer().with_writer(std::io::stderr);
     let to_stderr = if as_json {
         write_json_from_now_on();

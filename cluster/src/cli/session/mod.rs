@@ -62,8 +62,8 @@ impl<'a> Session<'a> {
     /// If neither is possible.
     pub(crate) fn start(sql: Sql, context: &'a Context, verbose: bool) -> Result<Self> {
         let request = session_request(&sql)?;
-        // Without -c, standard input carries the statements, so queries cannot read it.
-        let standard_input = !sql.texts.is_empty();
+        // Without -c and -f, standard input carries the statements, so queries cannot read it.
+        let standard_input = !sql.texts.is_empty() || !sql.files.is_empty();
         let connection = connect_or_start(&sql.target, standard_input, context);
         let connection = context.runtime.block_on(connection)?;
         let (records, out) = (Expanded::Auto, Destination::default());
@@ -167,7 +167,8 @@ impl<'a> Session<'a> {
         Outcome::Finished
     }
 
-    fn include(&mut self, file: &Path) -> Outcome {
+    /// Runs the statements of a file, whose paths are relative to its directory.
+    pub(crate) fn include(&mut self, file: &Path) -> Outcome {
         match std::fs::read_to_string(file) {
             Ok(text) => {
                 let absolute = std::path::absolute(file).unwrap_or_else(|_| file.to_path_buf());
@@ -200,7 +201,8 @@ impl<'a> Session<'a> {
         let mut view = ResultView::new(self.sql.format, name, self.verbose)
             .with(std::mem::take(&mut self.out), self.records)
             .interactive(self.keys.is_some());
-        let again = if self.sql.texts.is_empty() { ", and the same statements" } else { "" };
+        let is_typed = self.sql.texts.is_empty() && self.sql.files.is_empty();
+        let again = if is_typed { ", and the same statements" } else { "" };
         view.set_resume_command(resume_command(std::env::args(), &request.text) + again);
         let started = Instant::now();
         let work = execute(&mut self.connection, request, &mut view, &self.context.interrupt);
