@@ -221,9 +221,9 @@ impl Timeline {
         let relation = self.current(url).ok_or_else(|| dropped(url))?;
         self.load(&relation).await?;
         if let Request::Changes { after, .. } = &request
-            && let Some(predecessor) = self.predecessor_at(relation.url(), *after)
+            && let Some(read) = self.read_at(url, *after).filter(|it| it.url() != relation.url())
         {
-            self.load(&predecessor).await?;
+            self.load(&read).await?;
         }
         let mut reply =
             pinned_reply(&mut self.shared().state, &request).ok_or_else(|| Error::External {
@@ -295,8 +295,8 @@ fn pinned_reply(state: &mut State, request: &Request) -> Option<Reply> {
         (Request::Snapshot { url, at }, Reply::Snapshot(snapshot)) => (url, at, snapshot),
         (_, other) => return Some(other),
     };
-    let current = state.current(url)?;
-    let (url, ticks) = (current.handle.url.clone(), state.schedule.ticks_of_readers(current.id));
+    let ticks = state.schedule.ticks_of_readers(state.current(url)?.id);
+    let url = state.read_at(url, *at)?.handle.url.clone();
     let pinned = &mut state.relations.get_mut(&url)?.pinned;
     pinned.retain(|tick, _| ticks.contains(tick));
     Some(Reply::Snapshot(pinned.entry(*at).or_insert(snapshot).clone()))
@@ -305,32 +305,40 @@ fn pinned_reply(state: &mut State, request: &Request) -> Option<Reply> {
 /// Returns `None` if the relation is not exact at the tick, or lacks changes that the reader needs.
 pub(crate) fn reply(state: &State, request: &Request) -> Option<Reply> {
     let exact = |url: &str, at: Timestamp| {
-        let relation = read_at(state.current(url)?, at, state)?;
-        state.schedule.span(relation.id, at).map(|_| relation)
+        let relation = state.read_at(url, at)?;
+        // A switch removes the spans of the successor, also that of a running tick.
+        let is_running = || {
+            at < relation.stored.since() && state.schedule.ticks_of_readers(relation.id).contains(&at)
+        };
+        (state.schedule.span(relation.id, at).is_some() || is_running()).then_some(relation)
     };
     // A relation keeps no span for a cut, but each change and the switch make it exact.
     let cut = |url: &str, at: Timestamp| {
-        let relation = read_at(state.current(url)?, at, state)?;
+        let relation = state.read_at(url, at)?;
         let has_changed = relation.stored.between(at.previous(), at).next().is_some();
         (has_changed || at == relation.stored.switched()).then_some(relation)
     };
     // The position of a reader tells which of the relations that replace each other it has read.
+    let position = |relation: &Relation, changed: Timestamp, at| {
+        Some(relation.stored.since()).filter(|since| *since <= at).unwrap_or_default().max(changed)
+    };
     let rows = |relation: &Relation, at| {
         let snapshot = relation.snapshot(at)?;
-        Some(Snapshot { changed: snapshot.changed.max(relation.stored.since()), ..snapshot })
+        Some(Snapshot { changed: position(relation, snapshot.changed, at), ..snapshot })
     };
     Some(match request {
         Request::Snapshot { url, at } => Reply::Snapshot(rows(exact(url, *at)?, *at)?),
         Request::Changes { url, after, until } => {
             let new = exact(url, *until).or_else(|| cut(url, *until))?;
-            let old = read_at(state.current(url)?, *after, state)?;
+            let old = state.read_at(url, *after)?;
             if !old.stored.can_follow(*after) || after > until {
                 return None;
             }
             let changes = || old.stored.between(*after, *until);
             let parts = changes().flat_map(|change| change.parts.iter().cloned()).collect();
             if old.id == new.id {
-                Reply::Changes { parts, changed: changes().last().map_or(*after, |it| it.at) }
+                let changed = changes().last().map_or(*after, |it| it.at);
+                Reply::Changes { parts, changed: position(new, changed, *until) }
             } else {
                 let before = old.snapshot(Timestamp::MAX)?;
                 Reply::Replaced { parts, before, after: rows(new, *until)? }
@@ -352,11 +360,6 @@ pub(crate) fn reply(state: &State, request: &Request) -> Option<Reply> {
         }
         Request::Follow { .. } | Request::Flush { .. } => return None,
     })
-}
-
-/// Returns a relation, or the predecessor that views read in its place at a timestamp.
-fn read_at<'a>(relation: &'a Relation, at: Timestamp, state: &'a State) -> Option<&'a Relation> {
-    relation.stored.predecessor_at(at).map_or(Some(relation), |it| state.relations.get(&it.url))
 }
 
 /// Returns the relations at a common timestamp, or else with their newest rows.

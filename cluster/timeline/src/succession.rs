@@ -50,11 +50,14 @@ impl Timeline {
             let (rows, at) = (relation.snapshot(Timestamp::MAX)?, checkpoint.at);
             // An `http` table keeps its rows for every view that has no checkpoint.
             let inputs = relation.stored.view.iter().flat_map(|view| &view.inputs);
-            let urls = inputs.filter(|it| it.following != Following::Offsets).filter_map(|input| {
-                let current = state.current(input.relation.url())?;
-                Some(current.stored.predecessor_at(at).map_or(&current.handle.url, |it| &it.url))
-            });
-            let urls: Vec<_> = urls.cloned().collect();
+            let inputs = inputs.filter(|it| it.following != Following::Offsets);
+            let mut urls = Vec::new();
+            for url in inputs.map(|input| input.relation.url()) {
+                let Some(read) = state.read_at(url, at) else { continue };
+                // The new view names the present relation, so that must lead to the same rows.
+                let present = &state.current(url)?.handle.url;
+                urls.push(state.read_at(present, at).filter(|it| it.id == read.id)?.handle.url.clone());
+            }
             let errors = state.error_counts(&handle.url);
             let position = Position { changed: at, is_eager: true, is_exact: false };
             let inputs = urls.iter().filter_map(|url| Follower::at(self, shared, url, position));
@@ -111,11 +114,9 @@ impl Timeline {
         self.shared().state.successor(url).is_some()
     }
 
-    /// Returns the predecessor of a relation whose rows a reader has at a timestamp, if any.
-    pub(crate) fn predecessor_at(&self, url: &str, at: Timestamp) -> Option<Arc<Definition>> {
-        let relations = &self.shared().state.relations;
-        let predecessor = relations.get(url)?.stored.predecessor_at(at)?;
-        Some(Arc::clone(&relations.get(&predecessor.url)?.stored.definition))
+    /// Returns the relation whose rows a view that names a URL has at a timestamp.
+    pub(crate) fn read_at(&self, url: &str, at: Timestamp) -> Option<Arc<Definition>> {
+        Some(Arc::clone(&self.shared().state.read_at(url, at)?.stored.definition))
     }
 
     /// Returns whether a relation has been replaced, and a view, a job, a subscriber, a snapshot or a history
@@ -159,10 +160,13 @@ impl Timeline {
         let state = &self.shared().state;
         let stored = &state.relations.get(url)?.stored;
         let (inputs, at) = (&stored.view.as_ref()?.inputs, stored.checkpoint.as_ref()?.at);
-        let inputs = inputs.iter().filter(|input| input.following == Following::Insertions);
-        let mut inputs =
-            inputs.filter_map(|input| Some(&state.current(input.relation.url())?.stored));
-        inputs.find(|input| at < input.since()).map(|input| input.definition.name.clone())
+        let mut inputs = inputs.iter().filter(|input| input.following == Following::Insertions);
+        inputs.find_map(|input| {
+            let url = input.relation.url();
+            let current = state.current(url)?;
+            let is_replaced = state.read_at(url, at).is_none_or(|read| read.id != current.id);
+            is_replaced.then(|| current.stored.definition.name.clone())
+        })
     }
 }
 

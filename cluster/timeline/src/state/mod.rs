@@ -85,6 +85,28 @@ impl State {
         self.relations.get(self.successor(url).unwrap_or(url))
     }
 
+    /// Returns the relation whose rows a view that names a URL has at a timestamp.
+    pub(crate) fn read_at(&self, url: &str, at: Timestamp) -> Option<&Relation> {
+        self.read_before_switch(url, at).or_else(|| {
+            let current = self.current(url)?;
+            let predecessor = current.stored.predecessor_at(at);
+            predecessor.map_or(Some(current), |it| self.relations.get(&it.url))
+        })
+    }
+
+    /// Returns a successor if the timestamp is before its switch, and a view has read it since before then.
+    /// Such a view has never had the rows of its predecessor.
+    pub(crate) fn read_before_switch(&self, url: &str, at: Timestamp) -> Option<&Relation> {
+        let relation = self.relations.get(url).filter(|it| at < it.stored.since())?;
+        let mut views = self.schedule.dependents(self.current(url)?.id).filter_map(|id| self.by_id(id));
+        let is_early = |view: &Relation| {
+            let mut inputs = view.stored.view.iter().flat_map(|spec| &spec.inputs);
+            view.stored.created.is_some_and(|created| created < relation.stored.since())
+                && inputs.any(|input| input.relation.url() == url)
+        };
+        views.any(is_early).then_some(relation)
+    }
+
     /// Returns the URL of the relation that has replaced another, directly or not.
     pub(crate) fn successor(&self, url: &str) -> Option<&str> {
         self.successors.get(url).map(String::as_str)
@@ -312,12 +334,7 @@ impl State {
         let at = stored.checkpoint.as_ref().map_or(Timestamp::MAX, |checkpoint| checkpoint.at);
         let inputs = stored.view.iter().flat_map(|view| &view.inputs);
         let lost = inputs.filter(|input| input.following != Following::Ticks).find(|input| {
-            let current = self.current(input.relation.url());
-            let known = match current.and_then(|it| it.stored.predecessor_at(at)) {
-                Some(predecessor) => self.relations.get(&predecessor.url),
-                None => current,
-            };
-            let known = known.map(|relation| &relation.stored);
+            let known = self.read_at(input.relation.url(), at).map(|relation| &relation.stored);
             known.is_none_or(|known| match input.following {
                 Following::Offsets | Following::Versions => false,
                 Following::Insertions => known.lost_until.max(known.retracted) > at,
