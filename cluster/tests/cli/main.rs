@@ -26,6 +26,7 @@ mod monitor;
 mod nexmark;
 mod overwrite;
 mod postgres;
+mod projects;
 mod prompt;
 mod recovery;
 mod restarts;

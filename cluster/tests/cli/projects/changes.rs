@@ -1,0 +1,145 @@
+//! What `plan` says and `apply` does for each kind of change.
+
+use rainstorm_testing::Cluster;
+
+use super::{actions, write_project};
+use crate::program;
+
+/// Plans and applies one file as the project `p`, and checks the objects that change.
+async fn change(cluster: &Cluster, text: &str, flags: &[&str], expected: &[(&str, &str)]) {
+    write_project(cluster, "p", &[("a.sql", text)]);
+    let run = |command| cluster.run([&[command, "p", "--format", "json"], flags].concat());
+    let planned = run("plan").await;
+    let mut changed = actions(&planned);
+    changed.retain(|_, action| action != "unchanged");
+    let changed: Vec<_> = changed.iter().map(|(name, action)| (&**name, &**action)).collect();
+    assert_eq!(changed, expected, "{}", planned.stdout);
+    assert_eq!(planned.code, Some(if expected.is_empty() { 0 } else { 3 }));
+    assert_eq!(actions(&run("apply").await), actions(&planned));
+    let again = run("plan").await;
+    assert_eq!(again.code, Some(0), "{}{}", again.stdout, again.stderr);
+}
+
+async fn refuses(cluster: &Cluster, arguments: &[&str], words: &str) {
+    let ran = cluster.run(arguments).await;
+    assert!(ran.code == Some(1) && ran.stderr.contains(words), "{arguments:?}: {}", ran.stderr);
+}
+
+#[tokio::test]
+async fn only_named_objects_lose_rows_and_others_are_left_alone() {
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    cluster.sql("CREATE TABLE t (a INT, b INT); INSERT INTO t VALUES (1, 2); CREATE TABLE other (a INT)").await;
+    let view = "CREATE MATERIALIZED VIEW v AS SELECT * FROM t;";
+    let first = format!("{view} CREATE TABLE t (a INT, b INT);");
+    write_project(&cluster, "p", &[("a.sql", &first)]);
+    refuses(&cluster, &["apply", "p"], "table 't' exists, and belongs to no project").await;
+    change(&cluster, &first, &["--adopt"], &[("v", "created")]).await;
+    refuses(&cluster, &["apply", "p", "--name", "q", "--adopt"], "belongs to project 'p'").await;
+    change(
+        &cluster,
+        &format!("-- A comment.\n{}", first.to_lowercase().replace(' ', "\n")),
+        &[],
+        &[],
+    )
+    .await;
+
+    let narrow = format!("{view} CREATE TABLE t (a INT);");
+    write_project(&cluster, "p", &[("a.sql", &narrow)]);
+    refuses(&cluster, &["apply", "p", "--allow-loss", "v"], "--allow-loss t").await;
+    assert_eq!(cluster.sql("SELECT * FROM v").await, ["1,2"]);
+    change(&cluster, &narrow, &["--allow-loss", "t"], &[("t", "altered"), ("v", "state-kept")])
+        .await;
+    assert_eq!(
+        cluster.sql("INSERT INTO t VALUES (3); SELECT * FROM v ORDER BY a").await,
+        ["1", "3"]
+    );
+
+    cluster.sql("CREATE MATERIALIZED VIEW by_hand AS SELECT a FROM v").await;
+    write_project(&cluster, "p", &[("a.sql", &narrow.replace('*', "a AS c"))]);
+    refuses(&cluster, &["plan", "p"], "would break 'by_hand'").await;
+    write_project(
+        &cluster,
+        "p",
+        &[("a.sql", &narrow.replace('*', "a FROM t WHERE a / (a - 1) > 0;--"))],
+    );
+    assert_eq!(cluster.run(["apply", "p"]).await.code, Some(1));
+    assert_eq!(
+        cluster
+            .sql("SELECT COUNT(*) FROM by_hand UNION ALL SELECT COUNT(*) FROM other ORDER BY 1")
+            .await,
+        ["0", "2"]
+    );
+}
+
+#[tokio::test]
+async fn a_job_is_checked_against_its_state_before_it_is_stopped() {
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    let project = |query: &str| {
+        format!(
+            "CREATE TABLE a (k INT, n INT); CREATE TABLE b (k INT, n BIGINT, PRIMARY KEY (k) NOT ENFORCED);
+             SET 'execution.runtime-mode' = 'streaming'; SET 'execution.checkpointing.interval' = '100 ms';
+             CREATE TABLE posted (k INT, n INT) WITH ('connector' = 'datagen', 'rows-per-second' = '20');
+             SET 'pipeline.name' = 'j'; INSERT INTO b {query};"
+        )
+    };
+    let query = "SELECT 1, COUNT(*) FROM posted WHERE n > ${least} OR TRUE";
+    let created = [("a", "created"), ("b", "created"), ("j", "created"), ("posted", "created")];
+    change(&cluster, &project(query), &["-D", "least=0"], &created).await;
+    change(&cluster, &project(query), &["-D", "least=1"], &[("j", "state-kept")]).await;
+    let regrouped = project("SELECT k, COUNT(*) FROM posted GROUP BY k");
+    write_project(&cluster, "p", &[("a.sql", &regrouped)]);
+    let running = "SELECT generation FROM rainstorm.jobs WHERE name = 'j' AND state = 'running'";
+    let generation = cluster.sql(running).await;
+    refuses(&cluster, &["apply", "p"], "--allow-loss j").await;
+    assert!(generation.len() == 1 && cluster.sql(running).await == generation);
+    change(&cluster, &regrouped, &["--allow-loss", "j"], &[("j", "rebuilt")]).await;
+    cluster.sql("STOP JOB 'j'").await;
+    change(&cluster, &regrouped, &[], &[("j", "altered")]).await;
+}
+
+#[tokio::test]
+async fn types_indexes_sinks_and_grants_follow_their_declarations() {
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    let first = "SET 'table.sql-dialect' = 'postgres';
+        GRANT SELECT ON s.names TO analysts;
+        CREATE SINK s.out FROM s.names WITH ('connector' = 'filesystem', 'path' = 'sdfs:///out', 'format' = 'debezium-json');
+        CREATE UNIQUE INDEX by_name ON s.names (name);
+        CREATE MATERIALIZED VIEW s.names AS SELECT id, name FROM s.people;
+        CREATE TABLE s.people (id serial PRIMARY KEY, name varchar(9) NOT NULL UNIQUE, mood s.mood, CHECK (id > 0));
+        CREATE TABLE db (a int) WITH ('connector' = 'jdbc', 'url' = 'jdbc:postgresql://127.0.0.1:1/db', 'username' = 'u',
+          'table-name' = 'a', 'password' = 'hunter2');
+        CREATE TYPE s.mood AS ENUM ('sad', 'glad'); CREATE SCHEMA s; CREATE ROLE analysts;";
+    write_project(&cluster, "p", &[("a.sql", first)]);
+    cluster.output(&["apply", "p"]).await;
+    let second = first
+        .replace("'sad',", "'sad', 'calm',")
+        .replace("CHECK (id > 0)", "age int NOT NULL DEFAULT 1, CHECK (id > 1)")
+        .replace("hunter2", "hunter3")
+        .replace("GRANT SELECT ON s.names", "GRANT SELECT ON s.people");
+    write_project(&cluster, "p", &[("a.sql", &second)]);
+    let plan = cluster.run(["plan", "p"]).await.stdout;
+    assert!(plan.contains("'password'") && !plan.contains("hunter"), "{plan}");
+    let expected = [
+        ("SELECT ON s.names TO analysts", "dropped"),
+        ("SELECT ON s.people TO analysts", "created"),
+        ("db", "altered"),
+        ("s.mood", "altered"),
+        ("s.people", "altered"),
+    ];
+    change(&cluster, &second, &[], &expected).await;
+    let third =
+        second.replace("id, name FROM", "id, age FROM").replace("names (name)", "names (id)");
+    let expected = [("s.by_name", "rebuilt"), ("s.names", "rebuilt"), ("s.out", "rebuilt")];
+    change(&cluster, &third, &["--allow-loss", "s.out"], &expected).await;
+    write_project(&cluster, "p", &[("a.sql", "")]);
+    cluster
+        .output(&[
+            "apply",
+            "p",
+            "--allow-loss=s.out",
+            "--allow-loss=s.names",
+            "--allow-loss=s.people",
+        ])
+        .await;
+    assert_eq!(cluster.sql("SHOW SCHEMAS").await.len(), 1);
+}

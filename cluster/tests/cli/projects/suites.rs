@@ -1,0 +1,72 @@
+//! `rainstorm test`.
+
+use std::fs;
+
+use rainstorm_testing::Cluster;
+
+use super::write_project;
+use crate::program;
+
+const STREAMS: &str = "
+CREATE TABLE readings (
+  sensor STRING, level INT, at TIMESTAMP(3) METADATA FROM 'timestamp', arrived AS PROCTIME(),
+  WATERMARK FOR at AS at
+) WITH ('connector' = 'kafka', 'topic' = 'readings', 'properties.bootstrap.servers' = '127.0.0.1:1', 'format' = 'json');
+CREATE TABLE latest (sensor STRING, level BIGINT, PRIMARY KEY (sensor) NOT ENFORCED)
+WITH ('connector' = 'jdbc', 'url' = 'jdbc:postgresql://127.0.0.1:1/db', 'table-name' = 'latest', 'username' = 'u');
+CREATE VIEW high AS SELECT sensor, level FROM readings WHERE level > ${limit};
+CREATE MATERIALIZED VIEW alarms AS SELECT sensor, COUNT(*) AS times FROM high GROUP BY sensor;
+CREATE MATERIALIZED VIEW per_minute AS
+SELECT COUNT(*) AS readings FROM TUMBLE(readings, arrived, INTERVAL '1' MINUTE) GROUP BY window_start, window_end;
+SET 'pipeline.name' = 'keep_latest';
+INSERT INTO latest SELECT sensor, level FROM readings;
+";
+
+#[tokio::test]
+async fn the_tests_of_the_example_pass() {
+    let example = concat!(env!("CARGO_MANIFEST_DIR"), "/../sql-examples/project");
+    let output = Cluster::new(program).output(&["test", example]).await;
+    assert!(output.ends_with("5 passed, 0 failed\n"), "{output}");
+}
+
+#[tokio::test]
+async fn external_tables_views_and_jobs_are_tested_without_their_systems() {
+    let cluster = Cluster::new(program);
+    let tests = "
+        TEST 'a plain view takes rows';
+        GIVEN high VALUES ('a', 1), ('a', 2);
+        EXPECT alarms VALUES ('a', 2);
+        TEST 'a target with a key has the last row';
+        GIVEN readings (sensor, level) VALUES ('a', 1), ('b', 5);
+        GIVEN readings (sensor, level) VALUES ('a', 20);
+        EXPECT latest VALUES ('a', 20), ('b', 5);
+        EXPECT alarms VALUES ('a', 1);
+        TEST 'processing time follows the clock';
+        GIVEN readings (sensor, level) VALUES ('a', 1), ('b', 5);
+        ADVANCE CLOCK BY INTERVAL '59' SECOND;
+        EXPECT per_minute EMPTY;
+        ADVANCE CLOCK BY INTERVAL '1' SECOND;
+        EXPECT per_minute VALUES (2);";
+    write_project(&cluster, "p", &[("a.sql", STREAMS), ("a.test.sql", tests)]);
+    let ran = cluster.run(["test", "p", "-D", "limit=10"]).await;
+    assert!(ran.stdout.ends_with("3 passed, 0 failed\n"), "{}{}", ran.stdout, ran.stderr);
+}
+
+#[tokio::test]
+async fn a_failure_shows_its_place_and_the_rows() {
+    let cluster = Cluster::new(program);
+    let tests = "TEST 'a < b';\nGIVEN high VALUES ('a', 1), ('b', 1);\n\
+                 EXPECT alarms VALUES ('a', 1.5), ('b', 1), ('b', 1), (NULL, 1);\nTEST 'empty';";
+    write_project(&cluster, "p", &[("a.sql", STREAMS), ("a.test.sql", tests)]);
+    let ran = cluster.run(["test", "p", "-D", "limit=10", "--junit", "report.xml"]).await;
+    assert_eq!(ran.code, Some(1));
+    let rows =
+        "  missing ('a', 1.5)\n  missing ('b', 1)\n  missing (NULL, 1)\n  extra   ('a', 1)\n";
+    for part in [rows, "--> p/a.test.sql:3:1", "the test has no EXPECT", "0 passed, 2 failed"] {
+        assert!(ran.stdout.contains(part), "{part}: {}", ran.stdout);
+    }
+    let report = fs::read_to_string(cluster.path("report.xml")).unwrap();
+    for part in [r#"tests="2" failures="2""#, r#"name="a &lt; b""#, "missing (NULL, 1)"] {
+        assert!(report.contains(part), "{part}: {report}");
+    }
+}
