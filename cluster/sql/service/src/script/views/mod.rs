@@ -52,6 +52,7 @@ use std::sync::atomic::Ordering;
 use object_store::path::Path;
 use rainstorm_base::sync::lock;
 use rainstorm_catalog::{Catalog, Materialization, TableDefinition};
+use rainstorm_core::connector::view_errors;
 use rainstorm_core::graph::SourceSpec;
 use rainstorm_core::{Error, Result};
 use rainstorm_jobs::CheckpointStore;
@@ -122,7 +123,10 @@ impl Pipelines {
         }
         let Ok(timeline) = self.runner.timeline().open().await else { return };
         for relation in timeline.relations().iter().filter(|it| timeline.is_view(it.url())) {
-            if let Some((_, name)) = relation.url().rsplit_once('/') {
+            // The errors of a view are removed with its build.
+            let url =
+                view_errors::view_url(relation.url()).unwrap_or_else(|| relation.url().to_owned());
+            if let Some((_, name)) = url.rsplit_once('/') {
                 self.reconcile(name);
             }
         }
