@@ -57,6 +57,14 @@ impl Definer<'_> {
             let (sql, sequences) = self
                 .default_sql(context, table, column, option)
                 .map_err(|errors| placed(errors, option))?;
+            let is_temporary =
+                |name: &&String| context.session.temporary.exact_relation(name).is_some();
+            if let Some(name) =
+                sequences.iter().find(is_temporary).filter(|_| self.checked && !table.temporary)
+            {
+                let message = format!("a stored table cannot use the temporary sequence '{name}'");
+                return Err(unsupported(option.key_span, message).into());
+            }
             // As in PostgreSQL, DEFAULT NULL is no default.
             let is_postgres = self.checked && context.is_postgres();
             table.set_default(column, Some(sql).filter(|sql| !is_postgres || sql != "NULL"));

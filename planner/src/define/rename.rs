@@ -117,12 +117,15 @@ impl Renaming {
         names
             .filter(|name| self.is_meant(name, is_temporary))
             .for_each(|name| name.clone_from(&self.to));
-        let old = rainstorm_binder::resolve::sequence_name(&self.before.catalog, &self.from);
-        let new = [&self.schema, &self.short]
-            .map(|name| rainstorm_parser::pg_schema::quote(name))
-            .join(".");
+        let quote = rainstorm_parser::pg_schema::quote;
+        let names = if is_temporary && self.before.temporary.exact_relation(&self.from).is_some() {
+            [quote(&self.from), quote(&self.short)]
+        } else {
+            let old = rainstorm_binder::resolve::sequence_name(&self.before.catalog, &self.from);
+            [old, format!("{}.{}", quote(&self.schema), quote(&self.short))]
+        };
         let [old, new] =
-            [old, new].map(|name| format!("nextval({})", rainstorm_catalog::text_sql(&name)));
+            names.map(|name| format!("nextval({})", rainstorm_catalog::text_sql(&name)));
         table.constraints.defaults.values_mut().for_each(|sql| *sql = sql.replace(&old, &new));
     }
 

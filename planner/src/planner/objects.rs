@@ -17,7 +17,7 @@ use sqlparser::ast::Ident;
 use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
-use crate::define::{self, sequences};
+use crate::define::{self, Dependency, sequences};
 
 /// The conditions that DO can ignore.
 const CONDITIONS: [(&str, SqlErrorCode); 8] = [
@@ -317,24 +317,40 @@ impl ScriptPlanner<'_> {
         let object =
             self.object_named(name, kind, |found| (found.kind().name() == kind).then_some(found))?;
         let exact = object.name().to_owned();
-        for user in self.users_of(&exact) {
-            if !cascades || kind == "type" {
-                let message =
-                    format!("cannot drop {kind} '{exact}': '{}' depends on it", user.name);
-                return Err(error(SqlErrorCode::HasDependents, name, message));
+        self.release_from_tables(&object, cascades, name)?;
+        if cascades && !object.is_temporary() {
+            for view in self.definer(true).dependents(&self.session, Dependency::Relation(&exact)) {
+                self.drop_cascading(&view);
             }
-            let mut table = TableDefinition::clone(&user);
-            let columns = user.attributes.declarations.columns.iter();
-            columns
-                .filter(|(_, own)| own.default_sequences.contains(&exact))
-                .for_each(|(column, _)| table.set_default(column, None));
-            self.put_table(table);
         }
         let mut after = self.session.clone();
         define::layer(&mut after, object.is_temporary()).remove_exact_relation(&exact);
         self.definer(true).check_views([&self.session, &after], &[&exact], name.span)?;
         self.session = after;
         Ok(format!("{kind} {} dropped", name.value))
+    }
+
+    /// Removes the defaults that use a sequence, with CASCADE. Otherwise, and for a type, it refuses any use.
+    pub(super) fn release_from_tables(
+        &mut self,
+        object: &Relation,
+        cascades: bool,
+        written: &Ident,
+    ) -> Result<(), SqlErrors> {
+        let (kind, name) = (object.kind().name(), object.name().to_owned());
+        for user in self.users_of(&name) {
+            if !cascades || object.as_enum().is_some() {
+                let message = format!("cannot drop {kind} '{name}': '{}' depends on it", user.name);
+                return Err(error(SqlErrorCode::HasDependents, written, message));
+            }
+            let mut table = TableDefinition::clone(&user);
+            let columns = user.attributes.declarations.columns.iter();
+            columns
+                .filter(|(_, own)| own.default_sequences.contains(&name))
+                .for_each(|(column, _)| table.set_default(column, None));
+            self.put_table(table);
+        }
+        Ok(())
     }
 
     fn truncate(

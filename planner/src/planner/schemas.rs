@@ -150,6 +150,7 @@ impl ScriptPlanner<'_> {
         }
         self.flush()?;
         self.check_reached(span)?;
+        let mut used_by_columns = Vec::new();
         for relation in self.session.catalog.relations_in(&schema) {
             if !cascades {
                 let message = format!("cannot drop schema '{schema}': it contains '{relation}'");
@@ -168,6 +169,12 @@ impl ScriptPlanner<'_> {
             {
                 self.warn_if_left(table, &before);
             }
+            if matches!(relation, Relation::Sequence(_) | Relation::Enum(_)) {
+                used_by_columns.push(relation);
+            }
+        }
+        for object in &used_by_columns {
+            self.release_from_tables(object, true, name)?;
         }
         self.session.catalog.remove_exact(Namespace::Schema, &schema);
         Ok(format!("schema {schema} dropped"))

@@ -57,7 +57,8 @@ impl Session {
 
     /// Finds a table, view, sequence or type by the parts of its name, which the search path completes.
     pub fn named_relation(&self, parts: &[String]) -> Option<&Relation> {
-        self.relation(&SearchPath::of(self, self.client.user_schema()).full_name(parts))
+        let name = SearchPath::of(self, self.client.user_schema()).full_name(parts);
+        self.own_or_stored(&name, parts.len() == 1 || parts[0] == "pg_temp")
     }
 
     /// Returns a copy in which SQL has another meaning.

@@ -29,6 +29,12 @@ fn rename(session: &mut Session, from: &str, to: &str) {
 }
 
 impl Session {
+    /// Finds a relation. Unless it `may_be_temporary`, a stored one takes precedence.
+    pub fn own_or_stored(&self, name: &str, may_be_temporary: bool) -> Option<&Relation> {
+        let is_hidden = !may_be_temporary && self.temporary.relation(name).is_some();
+        is_hidden.then(|| self.catalog.relation(name)).flatten().or_else(|| self.relation(name))
+    }
+
     /// Returns the session in which a view is bound, if it differs from this one.
     pub fn for_view(&self, view: &ViewDefinition) -> Option<Self> {
         let hides = |own: &&Relation| self.catalog.relation(own.name()).is_some();

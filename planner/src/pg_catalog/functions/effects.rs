@@ -37,7 +37,7 @@ fn sequence<'a>(call: &Call<'a>) -> Result<(&'a str, SequenceFile)> {
             [name] => full_name(call.snapshot.path().first()?, name),
             _ => return None,
         };
-        let own = session.relation(&name)?.as_sequence()?;
+        let own = session.own_or_stored(&name, parts.len() == 1)?.as_sequence()?;
         Some((own.name.as_str(), SequenceFile::of_named(own)))
     };
     if let Some(found) = by_name() {

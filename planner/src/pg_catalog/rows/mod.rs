@@ -88,7 +88,8 @@ pub(super) fn of_table(
     request: &Request<'_>,
 ) -> Result<Vec<Row>, SqlError> {
     if table.kind == TableKind::SequenceState
-        && let Some(Relation::Sequence(sequence)) = request.context.session.relation(&table.name)
+        && let Some(Relation::Sequence(sequence)) =
+            request.context.session.own_or_stored(&table.name, table.temporary)
     {
         let (last_value, is_called) =
             request.snapshot.host()?.state(&SequenceFile::of_named(sequence))?;

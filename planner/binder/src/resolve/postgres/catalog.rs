@@ -120,7 +120,11 @@ impl Resolver<'_> {
         let found = parse_name(written).and_then(|parts| session.named_relation(&parts));
         if let Some(Relation::Sequence(sequence)) = found {
             self.sequences.push(sequence.name.clone());
-            *argument = text(&sequence_name(&session.catalog, &sequence.name));
+            *argument = text(&if sequence.temporary {
+                rainstorm_parser::pg_schema::quote(&sequence.name)
+            } else {
+                sequence_name(&session.catalog, &sequence.name)
+            });
         } else {
             let error = SqlError::at(
                 SqlErrorCode::UnknownTable,

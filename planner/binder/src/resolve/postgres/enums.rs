@@ -23,8 +23,10 @@ use crate::resolve::types::named_type;
 use rainstorm_core::sql_type::{EnumType, SqlType};
 
 fn labels_sql(session: &Session, of: &EnumType) -> Result<String, SqlError> {
-    let labels =
-        of.labels.as_deref().or_else(|| Some(&session.relation(&of.name)?.as_enum()?.labels[..]));
+    let labels = of
+        .labels
+        .as_deref()
+        .or_else(|| Some(&session.own_or_stored(&of.name, false)?.as_enum()?.labels[..]));
     let labels = labels.ok_or_else(|| {
         let message = format!("there is no type '{}'", of.name);
         SqlError::at(SqlErrorCode::UnknownObject, Span::empty(), message)
@@ -138,8 +140,8 @@ impl Resolver<'_> {
         }
         let name = &of.name;
         // Unlike a lookup by name, this adds no dependency.
-        let definition = self.context.session.layers().find_map(|layer| layer.exact_relation(name));
-        let labels = definition.and_then(Relation::as_enum).map(|of| &of.labels);
+        let mut layers = self.context.session.layers();
+        let labels = layers.find_map(|layer| Some(&layer.exact_relation(name)?.as_enum()?.labels));
         if labels.is_some_and(|labels| !crate::samples::require_one_of(label, labels)) {
             let message = format!("invalid input value for enum {name}: '{label:.100}'");
             self.errors.push(SqlError::at(SqlErrorCode::InvalidValue, span, message));
