@@ -308,7 +308,8 @@ pub(crate) fn reply(state: &State, request: &Request) -> Option<Reply> {
         let relation = state.read_at(url, at)?;
         // A switch removes the spans of the successor, also that of a running tick.
         let is_running = || {
-            at < relation.stored.since() && state.schedule.ticks_of_readers(relation.id).contains(&at)
+            at < relation.stored.since()
+                && state.schedule.ticks_of_readers(relation.id).contains(&at)
         };
         (state.schedule.span(relation.id, at).is_some() || is_running()).then_some(relation)
     };

@@ -56,7 +56,9 @@ impl Timeline {
                 let Some(read) = state.read_at(url, at) else { continue };
                 // The new view names the present relation, so that must lead to the same rows.
                 let present = &state.current(url)?.handle.url;
-                urls.push(state.read_at(present, at).filter(|it| it.id == read.id)?.handle.url.clone());
+                urls.push(
+                    state.read_at(present, at).filter(|it| it.id == read.id)?.handle.url.clone(),
+                );
             }
             let errors = state.error_counts(&handle.url);
             let position = Position { changed: at, is_eager: true, is_exact: false };

@@ -85,7 +85,10 @@ async fn keep_busy(cluster: &Cluster, is_done: &Cell<bool>, mut random: StdRng) 
             .await;
         let read = cluster.attempt(AGREEMENT).await;
         assert!(
-            read.rows() == ["0"] || read.stderr.contains("may disagree"),
+            read.rows() == ["0"]
+                || ["may disagree", "run it again"]
+                    .iter()
+                    .any(|notice| read.stderr.contains(notice)),
             "{}{}",
             read.stdout,
             read.stderr

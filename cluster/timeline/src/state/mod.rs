@@ -98,7 +98,8 @@ impl State {
     /// Such a view has never had the rows of its predecessor.
     pub(crate) fn read_before_switch(&self, url: &str, at: Timestamp) -> Option<&Relation> {
         let relation = self.relations.get(url).filter(|it| at < it.stored.since())?;
-        let mut views = self.schedule.dependents(self.current(url)?.id).filter_map(|id| self.by_id(id));
+        let mut views =
+            self.schedule.dependents(self.current(url)?.id).filter_map(|id| self.by_id(id));
         let is_early = |view: &Relation| {
             let mut inputs = view.stored.view.iter().flat_map(|spec| &spec.inputs);
             view.stored.created.is_some_and(|created| created < relation.stored.since())
