@@ -20,7 +20,7 @@ MEASURES += ["sessions", "frames"]
 MEASURES += ["hot-key", "subtasks", "growth", "worker-cpu", "spread", "relay"]
 MEASURES += ["spill", "json-functions", "kafka", "postgres"]
 MEASURES += ["views", "timeline", "statements", "many-views", "catalog", "kafka-view"]
-MEASURES += ["replace", "source"]
+MEASURES += ["replace", "project-tests", "source"]
 MEASURES += [
     "subscribers",
     "python",
