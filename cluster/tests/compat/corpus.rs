@@ -145,6 +145,7 @@ items! {
     views_with_version_5_of_sql_semantics_continue: "0.5.0-semantics/orders_and_errors",
     large_groups_and_time_marks_continue: "0.5.0-groups/large_groups",
     divided_views_continue: "0.5.0-divided/divided_views",
+    a_project_keeps_its_objects: "0.5.0-projects/projects",
     columns_keep_their_ids_and_fills: "0.5.0-columns/column_ids",
     dropped_and_temporary_tables_are_kept: "0.5.0-dropped/dropped_tables",
     exact_types_keep_their_meanings: "0.5.0-types/exact_types",

@@ -610,6 +610,38 @@ class DroppedTables(Scenario):
         return {**self.stored_checks(), "orders": query(orders), "temporary": query(kept)}
 
 
+class Projects(Scenario):
+    """A killed leader with the record of a project, and two views that have switched together."""
+
+    crashes = True
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        table = "CREATE TABLE t (id INT PRIMARY KEY, n INT);"
+        extra = "CREATE TABLE extra (n INT);"
+        views = """CREATE MATERIALIZED VIEW part AS SELECT id, n FROM t WHERE n > {};
+            CREATE MATERIALIZED VIEW total AS SELECT {}(n) AS n FROM part;"""
+        cluster.write("input/1/all.sql", table + extra + views.format(0, "MAX"))
+        cluster.write("input/2/all.sql", table + extra + views.format(10, "SUM"))
+        cluster.write("input/3/all.sql", table + views.format(10, "SUM"))
+        cluster.run("apply", "input/1", "--name", "shop")
+        cluster.sql("CREATE TABLE other (n INT); INSERT INTO t VALUES (1, 10), (2, 20), (3, 30)")
+        cluster.run("apply", "input/2", "--name", "shop")
+
+    def stored_checks(self) -> dict[str, Command]:
+        return {"total": query("SELECT n FROM total")}
+
+    def commands(self) -> list[Command]:
+        last = ["apply", "input/3", "--name", "shop", "--allow-loss", "extra"]
+        return [last, query("INSERT INTO t VALUES (4, 40); FLUSH")]
+
+    def settle(self, cluster: Cluster) -> None:
+        """FLUSH has waited for the views, whose jobs never finish."""
+
+    def final_checks(self) -> dict[str, Command]:
+        tables = "SELECT table_name FROM information_schema.tables WHERE table_schema = 'public'"
+        return {**self.stored_checks(), "tables": query(tables)}
+
+
 class ColumnIds(Scenario):
     """A killed leader with renamed, widened and filled columns, under views."""
 
@@ -1333,6 +1365,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         LargeGroups("large_groups"),
         DividedViews("divided_views"),
         DroppedTables("dropped_tables"),
+        Projects("projects"),
         ColumnIds("column_ids"),
         ExactTypes("exact_types"),
         Dialects("dialects", semantics.PINNED),
