@@ -51,6 +51,25 @@ impl Leader {
 }
 
 #[tokio::test]
+async fn a_view_of_a_successor_gets_no_difference_at_the_switch() {
+    let store = Arc::default();
+    let leader = Leader::open(&store, 1).await;
+    leader.mirror("a", &[Rows::of(&[1])]).await;
+    leader.mirror("b", &[Rows::of(&[2])]).await;
+    let mut early = leader.start_view_of("early", &definition("b")).await;
+    leader.copy(&mut early).await.unwrap();
+    leader.mirror("b", &[Rows::of(&[3])]).await;
+    leader.replace("a", "b").await;
+    leader.mirror("b", &[Rows::of(&[4])]).await;
+    drop((early, leader));
+
+    let leader = Leader::open(&store, 2).await;
+    let mut early = leader.start_view_of("early", &definition("b")).await;
+    leader.copy(&mut early).await.unwrap();
+    assert_eq!(early.received, [Rows::of(&[3, 4])]);
+}
+
+#[tokio::test]
 async fn a_history_reaches_through_replacements_also_under_another_leader() {
     let store = Arc::default();
     let leader = Leader::open(&store, 1).await;

@@ -33,6 +33,8 @@ pub(super) struct Leader {
 /// The job of a view that copies the table.
 pub(super) struct Copier {
     pub(super) job: ViewJob,
+    /// The URL that it reads.
+    input: String,
     position: Option<Timestamp>,
     /// The changes of each tick that had any.
     pub(super) received: Vec<Rows>,
@@ -82,19 +84,29 @@ impl Leader {
 
     /// Starts the job of a view. The view `hook` takes each refresh.
     pub(super) async fn start_view(&self, name: &str) -> Copier {
-        let input = Input { relation: Arc::clone(&self.table), following: Following::Changes };
+        self.start_view_of(name, &self.table).await
+    }
+
+    pub(super) async fn start_view_of(&self, name: &str, read: &Arc<crate::Definition>) -> Copier {
+        let input = Input { relation: Arc::clone(read), following: Following::Changes };
         let spec = ViewSpec { inputs: vec![input], period_ms: 1, uses_clock: false };
         let view = definition(name);
         self.timeline.define_view(&view, spec).await.unwrap();
         let checkpoint = self.timeline.checkpoint(view.url());
         let position = checkpoint.map(|checkpoint| Timestamp(checkpoint.manifest.parse().unwrap()));
         let job = self.timeline.attach(view.url(), false).unwrap();
-        Copier { job: job.taking_each_refresh(name == "hook"), position, received: Vec::new() }
+        let input = read.url().to_owned();
+        Copier {
+            job: job.taking_each_refresh(name == "hook"),
+            input,
+            position,
+            received: Vec::new(),
+        }
     }
 
     /// Lets a job complete its next tick.
     pub(super) async fn copy(&self, copier: &mut Copier) -> Result<()> {
-        let (url, at) = (self.table.url().to_owned(), copier.job.next_tick().await);
+        let (url, at) = (copier.input.clone(), copier.job.next_tick().await);
         let request = match copier.position {
             Some(after) => Request::Changes { url, after, until: at },
             None => Request::Snapshot { url, at },
