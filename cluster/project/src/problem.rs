@@ -6,7 +6,7 @@ use rainstorm_proto::current::projects::Problem;
 
 pub(crate) type Result<T> = std::result::Result<T, Problems>;
 
-/// One or more errors.
+/// A list of errors that is not empty.
 #[derive(Debug, Clone)]
 pub(crate) struct Problems(pub(crate) Vec<Problem>);
 

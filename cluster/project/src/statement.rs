@@ -14,11 +14,16 @@ use rainstorm_planner::context::Session;
 use rainstorm_planner::error::SqlError;
 use rainstorm_planner::prepared::{StatementText, literal_variables};
 use rainstorm_planner::steps::Script;
+use rainstorm_planner::steps::Step;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::current::projects::{ProjectFile, ProjectRequest};
 use sqlparser::tokenizer::Token;
 
 use crate::problem::{Problems, Result};
+
+/// The advice for a job that runs once.
+pub(crate) const FOLLOWING: &str =
+    "to follow a table, read it with 'source.monitor-interval' or in a materialized view";
 
 /// A file whose variables have been replaced.
 struct File {
@@ -202,6 +207,16 @@ impl Sql {
 
     /// Returns the catalog as the statement would leave it.
     pub(crate) fn planned_on(&self, catalog: &Catalog, planner: &Planner) -> Result<Catalog> {
+        self.plan(catalog, planner).map(|(catalog, _)| catalog)
+    }
+
+    /// Returns whether it is a job whose inputs all end.
+    pub(crate) fn runs_once(&self, catalog: &Catalog, planner: &Planner) -> Result<bool> {
+        let (_, steps) = self.plan(catalog, planner)?;
+        Ok(!steps.iter().any(|step| matches!(step, Step::Job(job) if !job.bounded)))
+    }
+
+    fn plan(&self, catalog: &Catalog, planner: &Planner) -> Result<(Catalog, Vec<Step>)> {
         let settings = self.settings.clone();
         let mut session = Session { catalog: catalog.clone(), settings, ..Session::default() };
         session.settings.use_timeline(TimelineUse::Writes);
@@ -211,7 +226,9 @@ impl Sql {
             variables: literal_variables(&self.text),
         };
         let planned = planner.plan_script(&mut session, &script, &Arc::default(), &|_| {});
-        planned.map(|_| session.catalog).map_err(|errors| self.place(errors))
+        planned
+            .map(|planned| (session.catalog, planned.into_iter().map(|timed| timed.step).collect()))
+            .map_err(|errors| self.place(errors))
     }
 
     pub(crate) fn request(&self) -> ExecuteRequest {

@@ -49,7 +49,7 @@ pub(super) struct Object {
     pub(super) name: String,
     pub(super) class: Class,
     pub(super) relation: Relation,
-    /// What a query reads under its name, unless it is a view or a type.
+    /// The table that a query reads under its name, unless it is a view or a type.
     table: Option<Arc<TableDefinition>>,
     pub(super) owner: String,
     pub(super) indexes: Vec<Index>,

@@ -175,9 +175,6 @@ pub(super) fn serve(
             .max_decoding_message_size(MAX_MESSAGE_BYTES)
             .max_encoding_message_size(MAX_MESSAGE_BYTES)
     });
-    let chunks = chunks_server::ChunksServer::new(ChunksServer(parts.chunks.clone()))
-        .max_decoding_message_size(MAX_MESSAGE_BYTES)
-        .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let (caller, refusals) = (context.caller.clone(), gossip.refusals().clone());
     let key = caller.key().map(ClusterKey::tls_acceptor).transpose();
     let key = key.map_err(|error| Error::Internal(error.to_string()))?;
@@ -191,7 +188,7 @@ pub(super) fn serve(
         .add_routes(with_redirect(http::routes(parts.clone()), console_url))
         .add_service(parts.service())
         .add_service(gossip.current_service())
-        .add_service(chunks)
+        .add_service(chunk_service(ChunksServer(parts.chunks.clone())))
         .add_service(log.service(context))
         .add_optional_service(files)
         .add_optional_service(masters)
@@ -226,4 +223,10 @@ pub(super) fn serve(
             tracing::error!(error = %error, "the node's server has stopped");
         }
     }))
+}
+
+fn chunk_service(chunks: ChunksServer) -> chunks_server::ChunksServer<ChunksServer> {
+    chunks_server::ChunksServer::new(chunks)
+        .max_decoding_message_size(MAX_MESSAGE_BYTES)
+        .max_encoding_message_size(MAX_MESSAGE_BYTES)
 }

@@ -10,7 +10,7 @@ use super::{Action, Change, Owners, Plan};
 use crate::declaration::{Declaration, Project};
 use crate::object::{Kind, Object};
 use crate::problem::Result;
-use crate::statement::is_same_sql;
+use crate::statement::{FOLLOWING, is_same_sql};
 
 /// A job that is to be started.
 pub(crate) struct JobStart {
@@ -40,9 +40,13 @@ impl Plan {
             }
             let request = job_request(declaration);
             let standing = host.examine_job(&self.result, &request).await.map_err(placed)?;
-            let change =
+            let mut change =
                 if exists { change_of(&request, standing) } else { Change::new(Action::Created) };
             if change.action != Action::Unchanged {
+                let (sql, catalog) = (place.sql(), self.result.clone());
+                if host.plan(move |planner| sql.runs_once(&catalog, planner)).await?? {
+                    change.reasons.push(format!("it runs once and then ends; {FOLLOWING}"));
+                }
                 self.jobs
                     .push(JobStart { object: object.clone(), is_fresh: change.loss.is_some() });
             }
@@ -94,7 +98,7 @@ fn change_of(
         }
         JobFit::Fits => {
             let output =
-                "its output so far stays, and the change applies only to later rows".to_owned();
+                "its output so far stays, and the change applies to the rows after its last checkpoint".to_owned();
             return Change { reasons, output, ..Change::new(Action::StateKept) };
         }
     };

@@ -29,19 +29,19 @@ use self::comparison::Comparison;
 pub(crate) use self::jobs::{JobStart, job_request};
 pub(crate) use self::owners::{Owners, record_of};
 use crate::declaration::Project;
-use crate::object::Object;
-use crate::problem::Result;
+use crate::object::{Kind, Object};
+use crate::problem::{Problems, Result};
 use crate::statement::Sql;
 
-/// What happens to an object.
+/// The change of an object.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub enum Action {
     #[default]
     Unchanged,
     Created,
-    /// It is changed in place.
+    /// Changed in place.
     Altered,
-    /// Its query changes, and the new one continues from the state of the old one.
+    /// The new query continues from the state of the old one.
     StateKept,
     Rebuilt,
     Dropped,
@@ -124,6 +124,24 @@ impl Plan {
         let mut plan = host.plan(compare).await??;
         plan.preview_versions(host, project, &initial).await?;
         plan.compare_jobs(host, project, owners).await?;
+        for (object, change) in &mut plan.changes {
+            if change.action == Action::Unchanged
+                && plan.objects.contains(object)
+                && !owners.own.contains(object)
+            {
+                *change = Change::altered(vec!["it joins the project".to_owned()]);
+            }
+        }
+        let is_view = |name: &String| {
+            project
+                .of_kind(Kind::MaterializedView)
+                .any(|view| view.object.name.eq_ignore_ascii_case(name))
+        };
+        if let Some(name) = project.request.kept_states.iter().find(|name| !is_view(name)) {
+            return Err(Problems::new(format!(
+                "--keep-state: the project has no materialized view '{name}'"
+            )));
+        }
         Ok(plan)
     }
 

@@ -1,6 +1,6 @@
 //! Compares a sink with its declaration. One that cannot continue is dropped by the switch, and created after it.
 
-use rainstorm_catalog::{Namespace, Relation, Sink};
+use rainstorm_catalog::{MaterializedView, Namespace, Relation, Sink};
 
 use super::comparison::Comparison;
 use super::{Action, Change, Step};
@@ -14,6 +14,23 @@ fn input_columns(sink: &Sink) -> Vec<String> {
 }
 
 impl Comparison<'_> {
+    /// Says why a sink that only appends cannot continue, if a new version of a view may take back rows.
+    fn why_appends_fail(&self, sink: &Sink) -> Option<String> {
+        let mut inputs = Vec::from_iter((!sink.target.takes_changes).then(|| sink.view.clone()));
+        while let Some(view) = inputs.pop() {
+            for name in &view.record.relations {
+                let mut versions = self.plan.versions.iter();
+                if versions.any(|version| version.view.name == *name && !version.keeps_state) {
+                    return Some(format!(
+                        "it only appends, and rows of '{name}' may change; --keep-state {name} avoids that"
+                    ));
+                }
+                inputs.extend(self.staged.exact_table(name).and_then(MaterializedView::of));
+            }
+        }
+        None
+    }
+
     pub(super) fn compare_sink(&mut self, declaration: &Declaration) -> Result<()> {
         let Declaration { object, place, .. } = declaration;
         let wanted = place.sql().planned_on(&self.staged, self.planner)?;
@@ -29,7 +46,7 @@ impl Comparison<'_> {
         {
             let columns = (input_columns(present) != input_columns(wanted))
                 .then(|| "its columns change".to_owned());
-            let mut reason = blocked.or(columns);
+            let mut reason = blocked.or(columns).or_else(|| self.why_appends_fail(present));
             if reason.is_none() {
                 let kind = (0..4).find(|index| place.is_word(*index, "SINK")).unwrap_or(0);
                 let name = kind + if place.is_word(kind + 1, "IF") { 4 } else { 1 };

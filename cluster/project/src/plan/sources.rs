@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use rainstorm_catalog::{Catalog, Mirror, SourceDefinition, TableDefinition, short_name, text_sql};
+use rainstorm_catalog::{
+    Catalog, Mirror, Namespace, SourceDefinition, TableDefinition, full_name, short_name, text_sql,
+};
+use rainstorm_core::sql_type::SqlType;
 use rainstorm_core::wording::identifier_sql;
 use rainstorm_parser::syntax::{
     PipelineCommand, RemoteTable, SourceCommand, Statement, TableOption, ViewCommand,
@@ -11,12 +14,16 @@ use rainstorm_parser::syntax::{
 use rainstorm_planner::configure_mirror;
 use rainstorm_proto::current::projects::ProjectFile;
 
+use rainstorm_parser::pg_schema::quote;
+use rainstorm_sql_service::dialects::DIALECT;
+
 use super::comparison::Comparison;
 use super::{Action, Change, Step};
 use crate::MIRROR_SUFFIX;
 use crate::declaration::{Declaration, Project};
 use crate::object::Kind;
 use crate::problem::Result;
+use crate::statement::Located;
 
 /// The options of a mirrored table. An empty value resets one.
 const TABLE_OPTIONS: [&str; 3] = ["exclude-columns", "column-types", "on-error"];
@@ -25,6 +32,20 @@ fn options_sql<'a>(options: impl Iterator<Item = (&'a str, &'a str)>) -> String 
     let options: Vec<_> =
         options.map(|(key, value)| format!("{} = {}", text_sql(key), text_sql(value))).collect();
     options.join(", ")
+}
+
+/// Returns a table as it stands in FOR TABLES.
+fn table_sql(table: &RemoteTable) -> String {
+    let parts = table.schema.iter().chain([&table.name]).map(|part| identifier_sql(&part.value));
+    let mut sql = parts.collect::<Vec<_>>().join(".");
+    if let Some(alias) = &table.alias {
+        sql.extend([" AS ", &identifier_sql(&alias.value)]);
+    }
+    if !table.options.is_empty() {
+        let options = table.options.iter().map(|option| (&*option.key, &*option.value));
+        sql.extend([" WITH (", &options_sql(options), ")"]);
+    }
+    sql
 }
 
 impl Comparison<'_> {
@@ -93,6 +114,36 @@ impl Comparison<'_> {
         Ok(Some(format!("its options change: {}", keys.join(", "))))
     }
 
+    /// Refuses to exclude or retype a column that a view reads. Its new copy would come before the switch.
+    fn check_columns_unread(
+        &self,
+        place: &Located,
+        name: &str,
+        mirrors: [&Mirror; 2],
+    ) -> Result<()> {
+        let [old, new] = mirrors.map(|mirror| &mirror.selection);
+        let Some(table) = self.actual.exact_table(name).filter(|_| old != new) else {
+            return Ok(());
+        };
+        let changes = |column: &String| {
+            new.excluded.iter().any(|excluded| excluded.eq_ignore_ascii_case(column))
+                || old.types.get(column) != new.types.get(column)
+        };
+        for view in self.actual.views_using(Namespace::Relation, name) {
+            let read = self.planner.columns_read_by(&self.actual, &view, table);
+            if let Some(column) = read.into_iter().find(changes) {
+                let reader = &view.table.name;
+                let problem = place.problem(format!(
+                    "column '{column}' of '{name}' cannot change while '{reader}' reads it"
+                ));
+                return Err(problem.with_help(
+                    "first apply views that do not read it, or run ALTER SOURCE yourself",
+                ));
+            }
+        }
+        Ok(())
+    }
+
     /// Returns the names of the tables that the source loses.
     fn alter_source_tables(
         &mut self,
@@ -114,25 +165,7 @@ impl Comparison<'_> {
                 .map(|index| unmatched.remove(index))
                 .and_then(|known| Some((known.name.clone(), known.mirror()?)))
             else {
-                let parts = table
-                    .schema
-                    .iter()
-                    .chain([&table.name])
-                    .map(|part| identifier_sql(&part.value));
-                let alias = table
-                    .alias
-                    .as_ref()
-                    .map(|_| format!(" AS {}", identifier_sql(own)))
-                    .unwrap_or_default();
-                let with = if table.options.is_empty() {
-                    String::new()
-                } else {
-                    format!(" WITH ({})", options_sql(options()))
-                };
-                let sql = format!(
-                    "ALTER SOURCE {source} ADD TABLE {}{alias}{with}",
-                    parts.collect::<Vec<_>>().join(".")
-                );
+                let sql = format!("ALTER SOURCE {source} ADD TABLE {}", table_sql(table));
                 self.run_before(object, place.derived(sql))?;
                 reasons.push(format!("table '{own}' is added and copied"));
                 continue;
@@ -152,6 +185,7 @@ impl Comparison<'_> {
             let mut wanted = Mirror::new(mirror.remote.clone());
             configure_mirror(&mut wanted, &table.options)
                 .map_err(|error| place.place(error, true))?;
+            self.check_columns_unread(place, &known, [&mirror, &wanted])?;
             if wanted.selection != mirror.selection || wanted.on_error != mirror.on_error {
                 let all: BTreeMap<_, _> =
                     TABLE_OPTIONS.map(|key| (key, "")).into_iter().chain(options()).collect();
@@ -180,16 +214,35 @@ impl Comparison<'_> {
 pub(super) fn mirror_files(project: &Project, catalog: &Catalog) -> Vec<ProjectFile> {
     let file = |declaration: &Declaration| {
         let source = catalog.source_named(&declaration.object.name)?;
-        let mut text = format!(
-            "-- The tables of the source {}, for tests. `rainstorm test --declare` writes this file.\nCREATE SCHEMA {};\n",
-            source.name(),
-            identifier_sql(source.name())
-        );
+        let (mut types, mut tables) = (BTreeMap::new(), String::new());
         for table in catalog.tables_of_source(&source.record.id) {
             let mut table = TableDefinition::clone(table);
             table.columns = table.visible_columns().into_iter().cloned().collect();
-            text.extend(["\n", &table.sql_without_options(), ";\n"]);
+            for column in &mut table.columns {
+                if let SqlType::Enum(of) = &column.sql_type
+                    && let Some(labels) = &of.labels
+                {
+                    let labels: Vec<_> = labels.iter().map(|label| text_sql(label)).collect();
+                    let (mut name, labels) = (short_name(&of.name).to_owned(), labels.join(", "));
+                    while *types.entry(name.clone()).or_insert_with(|| labels.clone()) != labels {
+                        name.push('_');
+                    }
+                    column.sql_type = SqlType::of_enum(&full_name(source.name(), &name));
+                }
+            }
+            tables.extend(["\n", &table.sql_without_options(), ";\n"]);
         }
+        let mut text = format!(
+            "-- The tables of the source {}, for tests. `rainstorm test --declare` writes this file.\n\
+             SET '{DIALECT}' = 'postgres';\nCREATE SCHEMA {};\n",
+            source.name(),
+            quote(source.name())
+        );
+        for (name, labels) in types {
+            let name = [source.name(), &name].map(quote).join(".");
+            text.extend(["CREATE TYPE ", &name, " AS ENUM (", &labels, ");\n"]);
+        }
+        text.extend(["SET '", DIALECT, "' = 'default';\n", &tables]);
         let name = source.name().replace(|character: char| !character.is_alphanumeric(), "_");
         Some(ProjectFile { name: name + MIRROR_SUFFIX, text })
     };

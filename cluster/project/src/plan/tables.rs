@@ -15,9 +15,9 @@ use crate::declaration::Declaration;
 use crate::problem::{Problems, Result};
 use crate::statement::{Located, is_same_sql, is_word};
 
-/// One difference between a table and its declaration.
+/// A difference between a table and its declaration.
 struct Edit {
-    /// It never has the value of an option, which may be secret.
+    /// Never contains the value of an option, which may be secret.
     reason: String,
     /// The statement that removes the difference, if there is one.
     sql: Option<String>,

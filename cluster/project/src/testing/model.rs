@@ -26,13 +26,15 @@ pub(super) struct Model {
     planner: Planner,
     /// The objects that could be defined.
     pub(super) catalog: Catalog,
-    /// Their statements, each after those that it needs.
+    /// The same, with the external tables as they are declared.
+    declared: Catalog,
+    /// The statements of those objects, each after those that it needs.
     pub(super) order: Vec<(Object, Sql)>,
     /// The errors of the others.
     pub(super) failures: BTreeMap<Object, Problems>,
 }
 
-/// One INSERT of a job.
+/// An INSERT of a job.
 pub(super) struct JobInsert<'a> {
     pub(super) place: &'a Located,
     pub(super) insert: &'a Insert,
@@ -55,6 +57,7 @@ impl Model {
     pub(super) fn new(project: Project, planner: Planner) -> Result<Self> {
         let mut catalog = Catalog::default();
         let mut order = Vec::new();
+        let mut external = Vec::new();
         let wanted = project.declarations.iter().filter(|declared| {
             !matches!(
                 declared.object.kind,
@@ -63,8 +66,9 @@ impl Model {
         });
         let failed = define_all(wanted, &mut |declaration| {
             Ok(match define(declaration, &catalog, &planner) {
-                Ok((defined, sql)) => {
+                Ok((defined, sql, replaced)) => {
                     catalog = defined;
+                    external.extend(replaced);
                     order.push((declaration.object.clone(), sql));
                     Attempt::Defined
                 }
@@ -82,7 +86,16 @@ impl Model {
             .into_iter()
             .map(|(declaration, problems)| (declaration.object.clone(), problems));
         let failures = failures.chain(undeclared).collect();
-        Ok(Self { project, planner, catalog, order, failures })
+        let mut declared = catalog.clone();
+        for table in external {
+            declared.put_table(table);
+        }
+        Ok(Self { project, planner, catalog, declared, order, failures })
+    }
+
+    /// Returns whether a job would end after the rows that exist at its start.
+    pub(super) fn runs_once(&self, job: &Located) -> bool {
+        job.sql().runs_once(&self.declared, &self.planner).unwrap_or(false)
     }
 
     /// Returns the exact name of a declared table or view.
@@ -162,20 +175,23 @@ impl Model {
     }
 }
 
-/// Adds an object to a catalog. Also returns the statement that a test creates it with.
+/// Adds an object to a catalog. Also returns the statement that a test creates it with, and the table that it
+/// stands in for.
 fn define(
     declaration: &Declaration,
     catalog: &Catalog,
     planner: &Planner,
-) -> Result<(Catalog, Sql)> {
+) -> Result<(Catalog, Sql, Option<Arc<TableDefinition>>)> {
     let Declaration { object, place, statement } = declaration;
     let mut sql = place.sql();
     let mut defined = sql.planned_on(catalog, planner)?;
+    let mut replaced = None;
     if let Statement::CreateTable(create) = statement
         && create.options.iter().any(|option| !option.is_constraint())
         && let Some(table) = defined.exact_table(&object.name)
     {
         sql = place.derived(stand_in(table));
+        replaced = Some(Arc::clone(table));
         defined = sql.planned_on(catalog, planner)?;
     }
     if let Some(view) =
@@ -183,7 +199,7 @@ fn define(
     {
         defined.put_table(view.serving(1).table);
     }
-    Ok((defined, sql))
+    Ok((defined, sql, replaced))
 }
 
 /// Returns the text of the query of each INSERT in a statement.

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use arrow::array::{Array, ArrayRef};
 use arrow::compute::{CastOptions, cast_with_options};
-use arrow::datatypes::DataType;
+use arrow::datatypes::{DataType, TimeUnit};
 use arrow::error::ArrowError;
 use arrow::util::display::{ArrayFormatter, FormatOptions};
 use rainstorm_catalog::text_sql;
@@ -53,6 +53,14 @@ fn texts(values: &ArrayRef, to: &DataType) -> Result<Vec<String>, ArrowError> {
     let convert = |values: &dyn Array, to: &DataType| {
         cast_with_options(values, to, &CastOptions { safe: false, ..CastOptions::default() })
     };
+    // A cast of a string would drop the digits that the type lacks.
+    if let DataType::Timestamp(_, zone) = to
+        && values.data_type().is_string()
+        && let Ok(exact) =
+            convert(values, &DataType::Timestamp(TimeUnit::Microsecond, zone.clone()))
+    {
+        return texts(&exact, to);
+    }
     let own = formatted(values)?;
     if values.data_type() == to {
         return Ok(own);

@@ -22,7 +22,7 @@ use super::rows::differences;
 use super::syntax::{Rows, Step, Subject, TestCase};
 use crate::object::Kind;
 use crate::problem::{Problems, Result};
-use crate::statement::{Located, Sql};
+use crate::statement::{FOLLOWING, Located, Sql};
 
 /// The settings that every view has, but a job only if it sets them.
 const VIEW_SETTINGS: [&str; 2] = ["table.exec.time-predicates", "table.exec.emit-empty-aggregates"];
@@ -113,7 +113,8 @@ impl TestRun<'_> {
                 Step::Clock(_) => {}
             }
         }
-        inserts.retain(|name, own| !own.is_empty() && !given.contains(name));
+        inserts.retain(|_, own| !own.is_empty());
+        self.check_targets(&inserts, &given)?;
         let places = self.case.steps.iter().map(|(place, _)| place);
         let places = places.chain(inserts.values().flatten().map(|insert| insert.place));
         let needed = self.model.needed_by(places.collect(), &given);
@@ -149,6 +150,38 @@ impl TestRun<'_> {
         Ok(targets)
     }
 
+    /// Refuses a test in which the target of a job would have other rows than on a cluster.
+    fn check_targets(
+        &self,
+        inserts: &BTreeMap<&str, Vec<JobInsert<'_>>>,
+        given: &BTreeSet<&str>,
+    ) -> Result<()> {
+        let (mut has_begun, mut has_later_input) = (BTreeSet::new(), BTreeSet::new());
+        for (place, step) in &self.case.steps {
+            let Step::Expect(subject, _) = step else {
+                has_later_input.clone_from(&has_begun);
+                continue;
+            };
+            let name = self.relation(place, &subject.name)?;
+            let Some(own) = inserts.get(name) else { continue };
+            if given.contains(name) {
+                let problem = place.problem(format!("both this test and a job write to '{name}'"));
+                return Err(
+                    problem.with_help("test the job and the readers of its target separately")
+                );
+            }
+            if has_later_input.contains(name)
+                && own.iter().any(|job| self.model.runs_once(job.place))
+            {
+                let problem = place
+                    .problem(format!("the job that writes to '{name}' runs once, and has ended"));
+                return Err(problem.with_help(FOLLOWING));
+            }
+            has_begun.insert(name);
+        }
+        Ok(())
+    }
+
     /// Refuses a test in which a view would silently lack the rows that a job writes.
     async fn check_inputs_given(&self, given: &BTreeSet<&str>) -> Result<()> {
         let catalog = self.host.catalog().await?;
@@ -168,26 +201,17 @@ impl TestRun<'_> {
         )))
     }
 
-    /// Runs an INSERT as a view, and returns a query for the rows that its target would have.
-    async fn start_insert(
-        &self,
-        target: &str,
-        number: usize,
-        job: &JobInsert<'_>,
-    ) -> Result<String> {
-        let JobInsert { place, insert, query } = job;
+    /// Creates a view with the query and the settings of an INSERT.
+    async fn build_view(&self, name: &str, job: &JobInsert<'_>) -> Result<MaterializedView> {
+        let JobInsert { place, query, .. } = job;
         let base = self.host.catalog().await?;
-        let table = base
-            .exact_table(target)
-            .ok_or_else(|| place.problem(format!("'{target}' is not a table")))?;
-        let name = format!("insert {} into {}", number + 1, target.replace('.', " "));
         let sql = place.derived(format!(
             "CREATE MATERIALIZED VIEW {} AS SELECT * FROM ({query}) AS q",
-            identifier_sql(&name)
+            identifier_sql(name)
         ));
         let planned = base.clone();
         let planned = self.host.plan(move |planner| sql.planned_on(&planned, planner)).await??;
-        let view = planned.exact_table(&name).and_then(MaterializedView::of);
+        let view = planned.exact_table(name).and_then(MaterializedView::of);
         let view = view.ok_or_else(|| place.problem("the job has no view"))?;
         let mut record = view.record.clone();
         for key in VIEW_SETTINGS {
@@ -206,7 +230,20 @@ impl TestRun<'_> {
             .switch(&base, &base, &switch, &[version])
             .await
             .map_err(|failed| place.place(failed, false))?;
+        Ok(view)
+    }
 
+    /// Runs an INSERT as a view, and returns a query for the rows that its target would have.
+    async fn start_insert(
+        &self,
+        target: &str,
+        number: usize,
+        job: &JobInsert<'_>,
+    ) -> Result<String> {
+        let JobInsert { place, insert, .. } = job;
+        let table = self.table(place, target).await?;
+        let name = format!("insert {} into {}", number + 1, target.replace('.', " "));
+        let view = Box::pin(self.build_view(&name, job)).await?;
         let is_partition = |column: &Column| {
             insert.partition.iter().find(|(own, _)| own.value.eq_ignore_ascii_case(&column.name))
         };

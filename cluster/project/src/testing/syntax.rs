@@ -10,7 +10,7 @@ use crate::TEST_SUFFIX;
 use crate::problem::Result;
 use crate::statement::{Located, is_word, statements_of};
 
-/// One test, with the steps that its file has before its first TEST.
+/// A test, with the steps that its file has before its first TEST.
 #[derive(Clone)]
 pub struct TestCase {
     pub name: String,

@@ -8,6 +8,7 @@ mod memory;
 mod nexmark;
 mod nodes;
 mod project;
+mod values;
 
 use std::ffi::OsString;
 use std::path::PathBuf;
@@ -16,7 +17,6 @@ use std::time::Duration;
 use clap::builder::{ArgPredicate, BoolishValueParser};
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
 use clap_complete::Shell;
-use rainstorm_base::units::{parse_duration, parse_size};
 use rainstorm_proto::client::Restore;
 
 pub(crate) use self::backup::{Backup, BackupCommand, RestoreBackup};
@@ -29,6 +29,7 @@ pub(crate) use self::nodes::{
     PublicListener, Ring, StderrFormat, Worker,
 };
 pub(crate) use self::project::{Plan, PlanFormat, ProjectOptions, Test};
+use self::values::{checkpoint_number, duration, pair, size};
 use super::config::ConfigFile;
 use super::output::Format;
 
@@ -476,33 +477,6 @@ pub(crate) struct Cancel {
     pub(crate) job: String,
     #[command(flatten)]
     pub(crate) target: Target,
-}
-
-/// Parses the value of a duration flag.
-fn duration(text: &str) -> Result<Duration, String> {
-    parse_duration(text).ok_or_else(|| "expected a duration such as '30 s' or '10 min'".to_owned())
-}
-
-/// Parses the value of a size flag into bytes.
-fn size(text: &str) -> Result<u64, String> {
-    parse_size(text)
-        .ok_or_else(|| format!("expected a size such as '512 mb' or '4 gb', not '{text}'"))
-}
-
-/// Parses the optional value of `--restore`, which a file name is easily mistaken for.
-fn checkpoint_number(text: &str) -> Result<u64, &'static str> {
-    let number = text.parse().ok().filter(|number| *number > 0);
-    number.ok_or("expected a checkpoint number of 1 or more; put the file before --restore")
-}
-
-/// Parses NAME=VALUE.
-fn pair(text: &str) -> Result<(String, String), String> {
-    match text.split_once('=') {
-        Some((name, value)) if !name.trim().is_empty() => {
-            Ok((name.trim().to_owned(), value.to_owned()))
-        }
-        _ => Err("expected NAME=VALUE".to_owned()),
-    }
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! What `plan` says and `apply` does for each kind of change.
+//! Plans and applies each kind of change.
 
 use rainstorm_testing::Cluster;
 
@@ -142,4 +142,27 @@ async fn types_indexes_sinks_and_grants_follow_their_declarations() {
         ])
         .await;
     assert_eq!(cluster.sql("SHOW SCHEMAS").await.len(), 1);
+}
+
+#[tokio::test]
+async fn a_sink_that_only_appends_continues_only_if_no_row_can_change() {
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    let first = "CREATE TABLE t (n INT) APPEND ONLY; CREATE MATERIALIZED VIEW v AS SELECT n + 1 AS n FROM t;
+        CREATE SINK k FROM v WITH ('connector' = 'filesystem', 'path' = 'sdfs:///out', 'format' = 'csv');";
+    change(&cluster, first, &[], &[("k", "created"), ("t", "created"), ("v", "created")]).await;
+    cluster.sql("INSERT INTO t VALUES (10); FLUSH").await;
+    refuses(&cluster, &["plan", "p", "--keep-state", "w"], "no materialized view 'w'").await;
+    change(
+        &cluster,
+        &first.replace("n + 1", "n + 2"),
+        &["--keep-state", "v"],
+        &[("v", "state-kept")],
+    )
+    .await;
+    assert_eq!(
+        cluster.sql("INSERT INTO t VALUES (20); FLUSH; SELECT n FROM v ORDER BY n").await,
+        ["11", "22"]
+    );
+    write_project(&cluster, "p", &[("a.sql", &first.replace("n + 1", "n + 3"))]);
+    refuses(&cluster, &["apply", "p"], "--allow-loss k").await;
 }

@@ -70,3 +70,23 @@ async fn a_failure_shows_its_place_and_the_rows() {
         assert!(report.contains(part), "{part}: {report}");
     }
 }
+
+#[tokio::test]
+async fn a_test_that_would_differ_from_a_cluster_fails() {
+    let cluster = Cluster::new(program);
+    let project = "CREATE TABLE a (at TIMESTAMP(3)); CREATE TABLE b (at TIMESTAMP(3));
+        SET 'pipeline.name' = 'copy'; INSERT INTO b SELECT at FROM a;";
+    let tests = "GIVEN a VALUES (TIMESTAMP '2026-01-01 00:00:00');
+        TEST 'passes'; EXPECT b VALUES ('2026-01-01 00:00:00');
+        TEST 'digits'; EXPECT b VALUES ('2026-01-01 00:00:00.0004');
+        TEST 'later'; EXPECT b VALUES ('2026-01-01'); DELETE FROM a; EXPECT b EMPTY;
+        TEST 'both'; GIVEN b VALUES (NULL); EXPECT b VALUES (NULL);";
+    write_project(&cluster, "p", &[("a.sql", project), ("a.test.sql", tests)]);
+    let ran = cluster.run(["test", "p", "--junit", "report.xml"]).await;
+    for part in ["missing ('2026-01-01 00:00:00.000400')", "runs once", "and a job", "1 passed"] {
+        assert!(ran.stdout.contains(part), "{part}: {}{}", ran.stdout, ran.stderr);
+    }
+    write_project(&cluster, "p", &[("a.sql", "garbage")]);
+    assert_eq!(cluster.run(["test", "p", "--junit", "report.xml"]).await.code, Some(1));
+    assert!(!cluster.path("report.xml").exists());
+}

@@ -31,7 +31,7 @@ pub(super) fn run(session: &mut Session, text: &str) -> Vec<Step> {
         if let Step::View(step) = step
             && let rainstorm_optimizer::steps::ViewAction::Build(build) = step.action
         {
-            let view = session.table(&step.name).unwrap();
+            let view = session.catalog.exact_table(&step.name).unwrap();
             let mut record = view.materialization().unwrap();
             (record.build, record.served, record.is_suspended) = (build, Some(build), false);
             let served = Relation::Table(Arc::new(view.with_materialization(&record)));

@@ -53,6 +53,11 @@ fn versions(test: &Test) -> Vec<(PathBuf, Option<SystemTime>, u64)> {
 }
 
 async fn run_once(test: &Test) -> Result<()> {
+    // An earlier report must not outlast a run that fails before its tests.
+    if let Some(path) = test.junit.as_ref().filter(|path| path.is_file()) {
+        std::fs::remove_file(path)
+            .map_err(|error| CliError::io(format!("cannot write {}", path.display()), error))?;
+    }
     let request = request_of(&test.project)?;
     let suite = read(&request)?;
     let is_wanted = |case: &&TestCase| {

@@ -5,7 +5,7 @@
 //! nothing half done.
 //!
 //! - `steps`: the statements, which wait for the reconcilers
-//! - `drafts`, `seed`, `diff`: give a view another query, from what the old one has stored
+//! - `drafts`, `seed`, `derived_rows`, `diff`: give a view another query, from what the old one has stored
 //! - `switch`: builds several drafts, and applies them together with the definitions that they use
 //! - `warnings`: what other statements are told about views that are out of date
 //! - `indexes`: the indexes that delta joins read
@@ -23,6 +23,7 @@
 
 mod backlog;
 mod builds;
+mod derived_rows;
 mod diff;
 mod drafts;
 mod errors;

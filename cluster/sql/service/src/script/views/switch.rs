@@ -39,12 +39,12 @@ pub struct NewVersion {
     pub keeps_state: bool,
 }
 
-/// What building a [`NewVersion`] would do.
+/// The expected effect of building a [`NewVersion`].
 #[derive(Debug)]
 pub struct Preview {
     /// Whether it reads no input from the beginning.
     pub is_state_kept: bool,
-    /// What is kept and what is read again.
+    /// Lines that say what is kept and what is read again.
     pub lines: Vec<String>,
     /// Why it cannot take over from its original, if it cannot.
     pub refusal: Option<String>,

@@ -1,4 +1,4 @@
-//! One copy of a mirrored table, which follows the log. `copy` fills it, and `columns` changes its columns.
+//! A copy of a mirrored table, which follows the log. `copy` fills it, and `columns` changes its columns.
 
 mod columns;
 mod copy;
