@@ -94,7 +94,8 @@ SELECT * FROM keyed;
 CREATE TABLE offers AS SELECT id, 0::numeric AS discount, v, at FROM t;
 UPDATE offers SET discount = 0.15 WHERE id = 1 RETURNING discount, v, at;
 SELECT 3.2e-45::float8, 1e-60 < 1e-50, ARRAY[1, NULL] > ARRAY[1, 2];
-SELECT concat(row(id, 'a b')), ARRAY[row(id, s)]::text, r::text FROM (SELECT id, s, row(id, s) AS r FROM t) t
+SELECT concat(row(id, 'a b')), ARRAY[row(id, s)]::text, r::text
+  FROM (SELECT id, s, row(id, s) AS r FROM t) t
   ORDER BY id;
 SELECT t::text, (id, c)::text, row(1, 'a "b"\\', NULL, '', true, 0.50::numeric(3, 2), ARRAY[1, 2],
   row(id, 'x'))::text FROM (SELECT id, s, c, at, j FROM t) t ORDER BY id;
