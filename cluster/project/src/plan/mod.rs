@@ -6,11 +6,13 @@
 //!
 //! - `comparison`: the order of the work, and the objects without rules of their own
 //! - `tables`, `sources`, `views`, `sinks`, `grants`, `jobs`: the rules for those kinds
+//! - `mirror_files`: the declarations of mirrored tables for tests
 //! - `owners`: which project an object belongs to
 
 mod comparison;
 mod grants;
 mod jobs;
+mod mirror_files;
 mod owners;
 mod sinks;
 mod sources;
@@ -157,7 +159,7 @@ impl Plan {
         };
         Outcome {
             changes: self.changes.iter().map(change).collect(),
-            mirrors: sources::mirror_files(project, &self.result),
+            mirrors: mirror_files::mirror_files(project, &self.result),
         }
     }
 }

@@ -4,24 +4,17 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_catalog::{
-    Catalog, Mirror, Namespace, SourceDefinition, TableDefinition, full_name, short_name, text_sql,
+    Mirror, Namespace, SourceDefinition, TableDefinition, short_name, text_sql,
 };
-use rainstorm_core::sql_type::SqlType;
 use rainstorm_core::wording::identifier_sql;
 use rainstorm_parser::syntax::{
     PipelineCommand, RemoteTable, SourceCommand, Statement, TableOption, ViewCommand,
 };
 use rainstorm_planner::configure_mirror;
-use rainstorm_proto::current::projects::ProjectFile;
-
-use rainstorm_parser::pg_schema::quote;
-use rainstorm_sql_service::dialects::DIALECT;
 
 use super::comparison::Comparison;
 use super::{Action, Change, Step};
-use crate::MIRROR_SUFFIX;
-use crate::declaration::{Declaration, Project};
-use crate::object::Kind;
+use crate::declaration::Declaration;
 use crate::problem::Result;
 use crate::statement::Located;
 
@@ -208,43 +201,4 @@ impl Comparison<'_> {
         }
         Ok(unmatched.iter().map(|table| table.name.clone()).collect())
     }
-}
-
-/// Returns for each source of a project the file from which tests take the columns of its tables.
-pub(super) fn mirror_files(project: &Project, catalog: &Catalog) -> Vec<ProjectFile> {
-    let file = |declaration: &Declaration| {
-        let source = catalog.source_named(&declaration.object.name)?;
-        let (mut types, mut tables) = (BTreeMap::new(), String::new());
-        for table in catalog.tables_of_source(&source.record.id) {
-            let mut table = TableDefinition::clone(table);
-            table.columns = table.visible_columns().into_iter().cloned().collect();
-            for column in &mut table.columns {
-                if let SqlType::Enum(of) = &column.sql_type
-                    && let Some(labels) = &of.labels
-                {
-                    let labels: Vec<_> = labels.iter().map(|label| text_sql(label)).collect();
-                    let (mut name, labels) = (short_name(&of.name).to_owned(), labels.join(", "));
-                    while *types.entry(name.clone()).or_insert_with(|| labels.clone()) != labels {
-                        name.push('_');
-                    }
-                    column.sql_type = SqlType::of_enum(&full_name(source.name(), &name));
-                }
-            }
-            tables.extend(["\n", &table.sql_without_options(), ";\n"]);
-        }
-        let mut text = format!(
-            "-- The tables of the source {}, for tests. `rainstorm test --declare` writes this file.\n\
-             SET '{DIALECT}' = 'postgres';\nCREATE SCHEMA {};\n",
-            source.name(),
-            quote(source.name())
-        );
-        for (name, labels) in types {
-            let name = [source.name(), &name].map(quote).join(".");
-            text.extend(["CREATE TYPE ", &name, " AS ENUM (", &labels, ");\n"]);
-        }
-        text.extend(["SET '", DIALECT, "' = 'default';\n", &tables]);
-        let name = source.name().replace(|character: char| !character.is_alphanumeric(), "_");
-        Some(ProjectFile { name: name + MIRROR_SUFFIX, text })
-    };
-    project.of_kind(Kind::Source).filter_map(file).collect()
 }
