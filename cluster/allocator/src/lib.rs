@@ -46,7 +46,7 @@ fn count(bytes: usize) {
 #[cold]
 fn spend(bytes: usize) {
     let spent = |left: usize| (left > 0).then(|| left.saturating_sub(bytes));
-    if ALLOWANCE.fetch_update(Relaxed, Relaxed, spent).is_ok_and(|left| left <= bytes)
+    if ALLOWANCE.try_update(Relaxed, Relaxed, spent).is_ok_and(|left| left <= bytes)
         && let Some(thread) = PURGING_THREAD.get()
     {
         thread.unpark();

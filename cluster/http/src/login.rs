@@ -43,7 +43,7 @@ impl Credentials {
         if scheme.eq_ignore_ascii_case("bearer") {
             return Some(Self::Token(value.trim().to_owned()));
         }
-        let encoded = Some(value.trim()).filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+        let encoded = scheme.eq_ignore_ascii_case("basic").then_some(value.trim())?;
         let decoded = String::from_utf8(BASE64.decode(encoded).ok()?).ok()?;
         let (user, password) = decoded.split_once(':')?;
         Some(Self::Password { user: user.to_owned(), password: password.to_owned() })

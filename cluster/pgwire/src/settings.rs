@@ -38,7 +38,7 @@ pub(super) struct Settings {
 
 impl Settings {
     pub(super) fn get(&self, session: &Session, name: &str) -> String {
-        find(name).map(|known| self.value(session, known).into_owned()).unwrap_or_default()
+        find(name).map_or_default(|known| self.value(session, known).into_owned())
     }
 
     fn value<'a>(&'a self, session: &'a Session, known: Known) -> Cow<'a, str> {

@@ -140,7 +140,7 @@ impl Located {
 
     /// Returns the text of some of its tokens.
     pub(crate) fn part(&self, tokens: Range<usize>) -> String {
-        self.text.part(tokens).map(|part| part.text().to_owned()).unwrap_or_default()
+        self.text.part(tokens).map_or_default(|part| part.text().to_owned())
     }
 
     /// Returns its text from a token on.

@@ -47,7 +47,7 @@ impl QueryError {
                 kind,
                 unreachable: self.lost,
             }),
-            condition: self.condition.map(Condition::name).unwrap_or_default().to_owned(),
+            condition: self.condition.map_or_default(Condition::name).to_owned(),
         }
     }
 }

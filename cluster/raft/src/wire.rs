@@ -31,7 +31,7 @@ impl From<proto::Position> for Position {
 
 impl From<HardState> for proto::Ballot {
     fn from(HardState { term, vote }: HardState) -> Self {
-        Self { term, vote: vote.map(bytes).unwrap_or_default() }
+        Self { term, vote: vote.map_or_default(bytes) }
     }
 }
 

@@ -330,7 +330,7 @@ fn table(rows: &[[String; 4]]) -> std::result::Result<RecordBatch, ArrowError> {
 
 /// Removes `--config FILE` from a command line and returns FILE.
 fn take_file(words: &mut Vec<OsString>) -> std::result::Result<Option<PathBuf>, clap::Error> {
-    let text = |word: &OsString| word.to_str().map(str::to_owned).unwrap_or_default();
+    let text = |word: &OsString| word.to_str().map_or_default(str::to_owned);
     let Some(place) = words.iter().position(|word| {
         let word = text(word);
         word == "--config" || word.starts_with("--config=")

@@ -268,7 +268,7 @@ async fn cancel_jobs(client: &mut ClientClient<ClientConnection>, jobs: &[String
         let _ = client.cancel_job(CancelJobRequest { job_id: job_id.clone() }).await;
     }
     let listed = client.list_jobs(ListJobsRequest::default()).await;
-    listed.map(|reply| reply.into_inner().jobs).unwrap_or_default()
+    listed.map_or_default(|reply| reply.into_inner().jobs)
 }
 
 fn lost(address: &str, status: &Status) -> io::Error {

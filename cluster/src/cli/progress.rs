@@ -110,9 +110,9 @@ impl TransferProgress {
             return None;
         }
         self.due = elapsed + Duration::from_millis(200);
-        let total = self.total.map(|total| format!(" of {}B", short(total))).unwrap_or_default();
+        let total = self.total.map_or_default(|total| format!(" of {}B", short(total)));
         let rate = short((self.done as f64 / elapsed.as_secs_f64()) as u64);
-        let bar = self.total.map(|total| bar(self.done, total)).unwrap_or_default();
+        let bar = self.total.map_or_default(|total| bar(self.done, total));
         Some(format!("{bar}{}B{total}, {rate}B/s: {}", short(self.done), self.what))
     }
 }

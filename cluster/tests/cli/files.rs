@@ -153,8 +153,9 @@ async fn what_is_appended_is_shown_by_tail_as_it_comes() {
     let long = "x".repeat(1_200_000);
     std::fs::write(here.join("lines"), format!("first\n{long}\nlast\n")).unwrap();
     assert_eq!(run(here, &["fs", "append", "lines", "/log"]).await.stderr, "");
-    assert!(
-        run(here, &["fs", "tail", "-n", "2", "/log"]).await.stdout == format!("{long}\nlast\n")
+    assert_eq!(
+        run(here, &["fs", "tail", "-n", "2", "/log"]).await.stdout,
+        format!("{long}\nlast\n")
     );
     assert!(
         run(here, &["fs", "tail", "-f", "/log"]).await.stderr.contains("no cluster is running")

@@ -161,7 +161,7 @@ async fn a_backup_is_restored_into_a_new_directory_or_over_a_damaged_log() {
     cluster.succeeds("masters restore saved --data new").await;
     assert_eq!(cluster.succeeds("fs cat /small --data new").await, "small");
     let secret = cluster.succeeds("fs cat /catalog/_secrets/large --data new").await;
-    assert!(secret == "catalog/_secrets/large".repeat(2000));
+    assert_eq!(secret, "catalog/_secrets/large".repeat(2000));
     assert_eq!(identity(&cluster, "new", "cluster_id"), identity(&cluster, "a", "cluster_id"));
     cluster.succeeds("init --data other").await;
     cluster.fails("masters restore saved --data other", "belongs to a different cluster").await;
@@ -291,7 +291,7 @@ async fn a_full_disk_refuses_writes_until_a_file_is_removed() {
     cluster.succeeds(&format!("fs put x /x --{by}")).await;
     let put = format!("fs put y /y --{by}");
     cluster.fails(&put, "disk is full").await;
-    assert!(cluster.succeeds(&format!("fs cat /x --{by}")).await == "x".repeat(4 << 20));
+    assert_eq!(cluster.succeeds(&format!("fs cat /x --{by}")).await, "x".repeat(4 << 20));
     cluster.succeeds(&format!("fs rm /x --{by}")).await;
     eventually("there is room", async || {
         cluster.run_line(&put).await.code.filter(|code| *code == 0)

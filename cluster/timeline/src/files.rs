@@ -221,7 +221,7 @@ impl Timeline {
     /// Deletes the files of the changes that no reader can follow any more.
     pub(crate) async fn drop_lost_changes(&self, url: &str) -> Result<()> {
         let (until, lost) = self.with(url, |relation| {
-            let stored_until = relation.files().map(|files| files.at).unwrap_or_default();
+            let stored_until = relation.files().map_or_default(|files| files.at);
             let is_in_files = |change: &&Arc<Change>| change.is_stored || change.at <= stored_until;
             let before = relation.stored.lost_until.previous();
             let lost = relation.stored.between(Timestamp::default(), before);

@@ -62,7 +62,7 @@ impl Follower {
         let is_current = position.changed >= relation.stored.changed;
         let frontier = shared.state.schedule.frontier(relation.id).filter(|_| is_current);
         // An earlier timestamp would stand for the rows of its predecessor.
-        let switched = Some(relation.stored.switched()).filter(|_| is_current);
+        let switched = is_current.then_some(relation.stored.switched());
         shared.state.count_subscribers(url);
         Some(Self {
             timeline: Arc::clone(timeline),

@@ -230,7 +230,7 @@ impl Timeline {
 }
 
 fn earliest_of(versions: &[Version<'_>]) -> Timestamp {
-    versions.last().map(|oldest| oldest.earliest).unwrap_or_default()
+    versions.last().map_or_default(|oldest| oldest.earliest)
 }
 
 /// Says why a history does not reach further back.

@@ -82,7 +82,7 @@ impl Log {
 
     /// Reads the log without fencing its leader.
     pub(crate) async fn peek(&self) -> Result<Summary> {
-        let mut summary = self.summary().await?.map(|(summary, _)| summary).unwrap_or_default();
+        let mut summary = self.summary().await?.map_or_default(|(summary, _)| summary);
         self.replay(&mut summary).await.map(|_| summary)
     }
 

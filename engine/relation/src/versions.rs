@@ -150,7 +150,7 @@ impl SourceReader for VersionsReader {
     }
 
     fn position(&self, _split: usize) -> String {
-        self.split.as_ref().map(|split| split.position.clone()).unwrap_or_default()
+        self.split.as_ref().map_or_default(|split| split.position.clone())
     }
 
     fn lag(&self, _split: usize) -> Option<u64> {

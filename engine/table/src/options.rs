@@ -244,8 +244,7 @@ impl Options {
             text: TextOptions::parse(&all, format)?,
             added_columns: all
                 .string(&ADDED_COLUMNS)
-                .map(|names| names.split(';').map(str::to_owned).collect())
-                .unwrap_or_default(),
+                .map_or_default(|names| names.split(';').map(str::to_owned).collect()),
             policy,
         })
     }

@@ -77,7 +77,7 @@ impl Definer<'_> {
         record.followed = followed(&used, &session.settings)?;
         let has_details = used.tables().any(|table| !table.attributes.details.is_empty());
         let bound = has_details.then(|| bind_query(context, &resolved).ok()).flatten();
-        let details = bound.as_ref().map(mirrored::examine).unwrap_or_default();
+        let details = bound.as_ref().map_or_default(mirrored::examine);
 
         let mut definitions = session.recording().catalog.inherited().catalog().cloned();
         let following = definitions.get_or_insert_default();

@@ -160,7 +160,7 @@ fn add_catalog_options(
         let error = SqlError::at(SqlErrorCode::InvalidOption, create.name.span, message);
         return Err(error.with_help("use CREATE CATALOG, or add the options of its address"));
     }
-    let mut options = catalog.map(|catalog| catalog.options).unwrap_or_default();
+    let mut options = catalog.map_or_default(|catalog| catalog.options);
     options
         .insert(CATALOG_TABLE.to_owned(), context.session.catalog.split(&table.name).1.to_owned());
     options.append(&mut table.options);

@@ -49,8 +49,7 @@ impl ScriptPlanner<'_> {
                     && table.kind == TableKind::Plain
             };
             let Some(old) = catalog.exact_table(&name).filter(is_table) else { continue };
-            let known =
-                before.exact_table(&name).map(|earlier| part_names(earlier)).unwrap_or_default();
+            let known = before.exact_table(&name).map_or_default(|earlier| part_names(earlier));
             let other_name = |wanted: String| {
                 (!known.contains(&wanted) && is_taken(catalog, old, &wanted)).then_some(())?;
                 (1..=u32::MAX)

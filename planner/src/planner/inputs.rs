@@ -70,7 +70,7 @@ impl Planner {
     ) -> BTreeSet<String> {
         let job =
             ScriptPlanner::new(self, Session::default(), "/").job_of(&session_of(catalog), view);
-        job.map(|job| columns_read(&job.graph, table)).unwrap_or_default()
+        job.map_or_default(|job| columns_read(&job.graph, table))
     }
 }
 

@@ -60,7 +60,7 @@ impl ScriptPlanner<'_> {
         trial.user.clone_from(&self.user);
         trial.user_schema.clone_from(&self.user_schema);
         let planned = bound.and_then(|bound| trial.plan_text(&bound.text));
-        let mut errors = planned.err().map(|errors| errors.0).unwrap_or_default();
+        let mut errors = planned.err().map_or_default(|errors| errors.0);
         errors.retain(|error| matches!(error.code, Parse | UnknownColumn | UnknownTable));
         SqlErrors::check(errors)
     }

@@ -214,7 +214,7 @@ impl ScriptPlanner<'_> {
         replaced: Option<Relation>,
         chosen_path: Option<String>,
     ) {
-        let place = chosen_path.map(|path| format!(" in {path}")).unwrap_or_default();
+        let place = chosen_path.map_or_default(|path| format!(" in {path}"));
         let message = format!("table {} created{place}", table.name);
         let warnings = define::warnings_of(&table);
         self.push(Step::Created(CreatedTable { table, replaced, message }));

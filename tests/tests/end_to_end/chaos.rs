@@ -94,7 +94,6 @@ async fn tables_are_right_whatever_breaks() -> Result<(), Failed> {
     let now_ms = SystemClock.now_ms().unsigned_abs();
     let seed = test_size::variable("RAINSTORM_CHAOS_SEED").unwrap_or(now_ms % 1_000_000);
     // Before, for a run that hangs.
-    #[expect(clippy::print_stderr, reason = "the harness captures nothing")]
     {
         eprintln!("RAINSTORM_CHAOS_SEED={seed}");
     }
@@ -105,7 +104,6 @@ async fn tables_are_right_whatever_breaks() -> Result<(), Failed> {
     })
 }
 
-#[expect(clippy::print_stdout, reason = "a long run reports its figures")]
 async fn check(faults: u64, random: &mut StdRng) -> Result<(), Failed> {
     let events = (faults + 2) * EVENTS_PER_FAULT;
     let expected = batch_tables(events).await?;

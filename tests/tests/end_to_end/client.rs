@@ -20,7 +20,6 @@ const END: &str = "the command has ended with status ";
 const INTERRUPTED: i32 = 130;
 
 /// Runs each line of standard input, which is a JSON array of arguments.
-#[expect(clippy::print_stdout, reason = "the test reads it")]
 pub(crate) fn serve() -> ExitCode {
     let mut line = String::new();
     while std::io::stdin().read_line(&mut line).expect("standard input") > 0 {

@@ -1,7 +1,6 @@
 //! Nexmark's queries, planned from their SQL and run in this process, against DataFusion's batch
 //! engine on the same events.
 
-#![expect(clippy::unwrap_used, reason = "these are tests")]
 use std::sync::Arc;
 
 use arrow::array::RecordBatch;

@@ -10,7 +10,7 @@ use super::message::{Failure, WorkerId};
 /// Returns the failure of a job whose tasks ran on a worker that has been lost.
 #[must_use]
 pub fn tasks_lost(worker: &WorkerId, address: Option<&str>) -> Failure {
-    let place = address.map(|address| format!(" at {address}")).unwrap_or_default();
+    let place = address.map_or_default(|address| format!(" at {address}"));
     unavailable(format!("worker {worker}{place} was lost while running the job's tasks"))
 }
 

@@ -68,7 +68,7 @@ impl SimulatedSink {
     /// Returns the rows that are visible.
     pub(super) fn rows(&self) -> Vec<String> {
         if self.overwrites {
-            return self.table.clone().map(|(_, rows)| rows).unwrap_or_default();
+            return self.table.clone().map_or_default(|(_, rows)| rows);
         }
         let standing = self.published.iter();
         let standing =

@@ -87,7 +87,7 @@ impl Merge {
 
     /// Returns the node of the last line.
     pub fn last_node(&self) -> Uuid {
-        self.last.map(|index| self.sources[index].source.uuid).unwrap_or_default()
+        self.last.map_or_default(|index| self.sources[index].source.uuid)
     }
 
     /// Returns the sources for following, each with the number of its next line.

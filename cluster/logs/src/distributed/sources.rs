@@ -138,7 +138,7 @@ impl Sources {
             }
         }
         let read = |(node, segments): (Uuid, Vec<Archived>)| {
-            let name = segments.last().map(|last| last.node().to_owned()).unwrap_or_default();
+            let name = segments.last().map_or_default(|last| last.node().to_owned());
             let request = SearchRequest { follow: false, ..self.request_to(node) };
             Source::read(name, segments, Arc::clone(files), request)
         };

@@ -38,8 +38,9 @@ impl NgramFilter {
             if used * 4 > self.words.len() * 64 {
                 return;
             }
-            let join = |pair: &[u64]| u64::from(halved(pair[0])) | u64::from(halved(pair[1])) << 32;
-            self.words = self.words.chunks_exact(2).map(join).collect();
+            let join =
+                |&[low, high]: &[u64; 2]| u64::from(halved(low)) | u64::from(halved(high)) << 32;
+            self.words = self.words.as_chunks().0.iter().map(join).collect();
         }
     }
 

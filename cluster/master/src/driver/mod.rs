@@ -442,7 +442,7 @@ impl Driver {
         let now = self.runner.node.clock.now_ms();
         if self.run.is_named && !is_superseded {
             // Saved before the end is published, because the process may exit with its last job.
-            let error = failure.clone().map(Failure::text).unwrap_or_default();
+            let error = failure.clone().map_or_default(Failure::text);
             let state = state.into();
             let status = client::Job { state, error, ended_ms: now, ..self.job.describe() };
             if !self.save_status(status).await {

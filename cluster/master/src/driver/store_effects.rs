@@ -37,9 +37,7 @@ impl Driver {
             config: self.run.config.clone(),
             job: Arc::clone(&self.job),
             is_named: self.run.is_named,
-            recorded_splits: recorded
-                .map(|it| it.record.initial_splits.clone())
-                .unwrap_or_default(),
+            recorded_splits: recorded.map_or_default(|it| it.record.initial_splits.clone()),
             stopping: self.stopping.clone(),
         };
         let (job, last) = (Arc::clone(&self.job), self.run.last_attempt.take());
@@ -94,7 +92,7 @@ impl Driver {
                 fresh: held.anew,
                 counts,
                 source_counts: job.committed_source_counts(),
-                scale: job.scalable().map(|scalable| scalable.scale).unwrap_or_default(),
+                scale: job.scalable().map_or_default(|scalable| scalable.scale),
                 graph: StoredGraph::new(&graph, &node)?,
                 initial_splits,
             };

@@ -86,7 +86,7 @@ impl Workers {
     /// Returns whether another worker of the same pool accepts tasks.
     pub(crate) fn has_substitute(&self, worker: &WorkerId) -> bool {
         let own = self.membership.members().into_iter().find(|(member, _)| member.id == *worker);
-        let pool = own.map(|(member, _)| self.pool_of(&member)).unwrap_or_default();
+        let pool = own.map_or_default(|(member, _)| self.pool_of(&member));
         self.in_pool(&pool).iter().any(|other| other.id != *worker)
     }
 

@@ -108,7 +108,7 @@ pub(crate) async fn exchange(
         .max_decoding_message_size(MAX_MESSAGE_BYTES)
         .max_encoding_message_size(MAX_MESSAGE_BYTES);
     let request = ExchangeRequest {
-        cluster_id: cluster_id.map(codec::bytes).unwrap_or_default(),
+        cluster_id: cluster_id.map_or_default(codec::bytes),
         version: caller.version().to_owned(),
         updates: known.iter().map(|update| codec::update_to_wire(update, pools)).collect(),
     };

@@ -47,7 +47,7 @@ pub(super) fn admitted(
 async fn serve_others(mut queue: mpsc::Receiver<TcpStream>, routes: Routes, refusals: Refusals) {
     let refuse = move |request: axum::extract::Request| {
         let peer = request.extensions().get().and_then(TcpConnectInfo::remote_addr);
-        let peer = peer.map(|it| it.ip().to_string()).unwrap_or_default();
+        let peer = peer.map_or_default(|it| it.ip().to_string());
         refusals.record("", &peer, "it belongs to another account, and --trust-local is not set");
         future::ready(Status::permission_denied(LocalAccess::REFUSAL).into_http::<Body>())
     };

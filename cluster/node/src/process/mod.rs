@@ -391,7 +391,7 @@ fn monitor(
         files: context.records.clone(),
         current: master.map(MasterRole::current),
         worker: worker.map(WorkerRole::worker),
-        skews: master.map(MasterRole::skews).unwrap_or_default(),
+        skews: master.map_or_default(MasterRole::skews),
     }
 }
 

@@ -22,7 +22,7 @@ pub(super) async fn contact_seeds(
     named: Vec<String>,
     contacts: Option<Contacts>,
 ) {
-    let mut seeds = Seeds::new(named, contacts.as_ref().map(Contacts::read).unwrap_or_default());
+    let mut seeds = Seeds::new(named, contacts.as_ref().map_or_default(Contacts::read));
     let mut has_met_others = false;
     // The last refusal of each seed, so that it is logged once.
     let mut refusals = BTreeMap::new();

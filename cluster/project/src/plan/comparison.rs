@@ -223,7 +223,7 @@ impl<'a> Comparison<'a> {
                 continue;
             }
             let next = wanted.labels[position..].iter().find(|next| present.labels.contains(next));
-            let before = next.map(|next| format!(" BEFORE {}", text_sql(next))).unwrap_or_default();
+            let before = next.map_or_default(|next| format!(" BEFORE {}", text_sql(next)));
             let name = identifier_sql(&object.name);
             let sql = format!("ALTER TYPE {name} ADD VALUE {}{before}", text_sql(label));
             self.run_before(object, place.derived(sql))?;

@@ -88,6 +88,6 @@ impl TestSuite {
             warnings
         };
         let (outcome, warnings) = tokio::join!(run, collect);
-        (outcome.err().map(|problems| problems.0).unwrap_or_default(), warnings)
+        (outcome.err().map_or_default(|problems| problems.0), warnings)
     }
 }

@@ -157,7 +157,7 @@ impl Model {
                 .exact_table(ROWS)
                 .cloned();
         }
-        let table = table.map(Arc::unwrap_or_clone).unwrap_or_default();
+        let table = table.map_or_default(Arc::unwrap_or_clone);
         Ok(place.derived(stand_in(&TableDefinition { name: object.name.clone(), ..table })))
     }
 

@@ -309,10 +309,7 @@ impl TestRun<'_> {
             place.derived(format!("CREATE TABLE `{NAME}` WITH ('path' = {})", text_sql(path)));
         let planned =
             self.host.plan(move |planner| sql.planned_on(&Catalog::default(), planner)).await??;
-        let table = planned
-            .exact_table(NAME)
-            .map(|table| TableDefinition::clone(table))
-            .unwrap_or_default();
+        let table = planned.exact_table(NAME).map_or_default(|table| TableDefinition::clone(table));
         Ok(TableDefinition { temporary: true, ..table })
     }
 

@@ -125,12 +125,12 @@ async fn backups_share_what_is_unchanged_and_pruning_keeps_what_is_needed() {
     setup.put("replaced", 3, LARGE).await;
     setup.put("small/100a", 4, 20_000).await;
     assert!(setup.save().await < 1_000_000);
-    assert!(files(&setup.restore(1).await.unwrap()).await == first);
+    assert_eq!(files(&setup.restore(1).await.unwrap()).await, first);
 
     let pruned = setup.repository.prune(1, &drop).await.unwrap();
     assert!(pruned.backups == 1 && pruned.bytes > 25 * LARGE as u64, "{pruned:?}");
     assert_eq!(setup.repository.numbers().await.unwrap(), [2]);
-    assert!(files(&setup.restore(2).await.unwrap()).await == files(&setup.fs).await);
+    assert_eq!(files(&setup.restore(2).await.unwrap()).await, files(&setup.fs).await);
 }
 
 #[tokio::test]

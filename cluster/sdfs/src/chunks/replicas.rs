@@ -45,7 +45,7 @@ impl Topology {
         let placement = Placement::new(&layout);
         let owned =
             |own| if layout.number == 0 { vec![KeyRange::ALL] } else { placement.owned(own) };
-        Self { owned: own.map(owned).unwrap_or_default(), layout, placement }
+        Self { owned: own.map_or_default(owned), layout, placement }
     }
 }
 

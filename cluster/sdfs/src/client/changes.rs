@@ -52,7 +52,6 @@ impl RemoteStore {
     ///
     /// Each change arrives once and in order, also across leader changes. The stream ends only with
     /// an error, for example if the masters no longer have the missed changes.
-    #[must_use]
     pub fn watch(&self, path: &Path, after: u64) -> BoxStream<'static, Result<Change>> {
         let watch = Watch { store: self.clone(), path: path.clone(), after, call: None };
         let pages = stream::try_unfold(watch, |mut watch| async move {

@@ -47,7 +47,7 @@ impl KnownChunks {
         let Ok(list) = ChunkList::from_proto(&lent.chunks, false) else { return };
         let mut files = lock(&self.files);
         let known = files.pop(&meta.location).filter(|file| file.meta.e_tag == meta.e_tag);
-        let mut chunks = known.map(|file| file.chunks).unwrap_or_default();
+        let mut chunks = known.map_or_default(|file| file.chunks);
         let mut offset = lent.start;
         for chunk in list.chunks.iter().copied() {
             chunks.insert(offset, chunk);

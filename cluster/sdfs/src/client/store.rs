@@ -187,8 +187,8 @@ impl SdfsStore {
         offset: Option<&Path>,
     ) -> BoxStream<'static, Result<ObjectMeta>> {
         let fs = self.fs.clone();
-        let prefix = prefix.map(ToString::to_string).unwrap_or_default();
-        let after = offset.map(ToString::to_string).unwrap_or_default();
+        let prefix = prefix.map_or_default(ToString::to_string);
+        let after = offset.map_or_default(ToString::to_string);
         let listing = async move {
             let (records, _) = fs.records().await?;
             Ok::<_, Error>(

@@ -135,7 +135,7 @@ impl Sdfs {
 
     /// Returns the addresses of the live nodes.
     pub(crate) fn addresses(&self) -> Addresses {
-        self.inner.network.as_ref().map(|network| network.peers().alive()).unwrap_or_default()
+        self.inner.network.as_ref().map_or_default(|network| network.peers().alive())
     }
 
     /// Returns the id of this node.

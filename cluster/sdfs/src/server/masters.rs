@@ -129,7 +129,7 @@ impl Masters for MastersServer {
         let learners = lead.learners.iter().map(|node| status(node, false));
         Ok(Response::new(proto::DescribeReply {
             term: progress.term,
-            leader: lead.leader.map(wire::bytes).unwrap_or_default(),
+            leader: lead.leader.map_or_default(wire::bytes),
             last: progress.last,
             trouble: self.0.describe_lost_quorum().unwrap_or_default(),
             masters: voters.chain(learners).collect(),

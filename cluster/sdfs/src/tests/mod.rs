@@ -197,7 +197,7 @@ async fn a_listing_is_one_state_of_the_log_however_slowly_it_is_read() {
     let mut listing = store.list(None).map_ok(|meta| meta.location);
     let first = listing.try_next().await.unwrap().unwrap();
     store.rename(&first, &Path::from("last")).await.unwrap();
-    assert!(listing.try_collect::<Vec<_>>().await.unwrap() == paths[1..]);
+    assert_eq!(listing.try_collect::<Vec<_>>().await.unwrap(), paths[1..]);
 }
 
 #[tokio::test]

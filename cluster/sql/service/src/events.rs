@@ -92,7 +92,7 @@ impl From<SqlErrors> for Stop {
 }
 
 fn reason_of(condition: Option<Condition>) -> String {
-    condition.map(Condition::name).unwrap_or_default().to_owned()
+    condition.map_or_default(Condition::name).to_owned()
 }
 
 fn failed_at_run_time(Failure { message, causes, kind }: Failure) -> Failed {

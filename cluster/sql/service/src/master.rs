@@ -261,7 +261,7 @@ impl Master {
     #[doc(hidden)]
     pub fn compaction_backlog(&self) -> (usize, u64) {
         let timeline = self.coordinator.runner.timeline().if_open();
-        timeline.map(|timeline| timeline.compaction_backlog()).unwrap_or_default()
+        timeline.map_or_default(|timeline| timeline.compaction_backlog())
     }
 
     /// Lists all nodes with their administrative states.

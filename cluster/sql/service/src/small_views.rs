@@ -101,7 +101,7 @@ impl ViewSize {
     pub(crate) fn is_still_small(&mut self, job: &Job) -> bool {
         let progress = job.progress();
         // An adopted job reports all its earlier rows with its first checkpoint.
-        let rows = Some(progress.rows_in).filter(|_| job.freshness().as_of_ms.is_some());
+        let rows = job.freshness().as_of_ms.is_some().then_some(progress.rows_in);
         let read = rows.zip(self.rows).map_or(0, |(now, before)| now.saturating_sub(before));
         self.is_small &=
             read <= ROWS_MAX && (self.is_recursive || progress.state_bytes <= STATE_BYTES_MAX);

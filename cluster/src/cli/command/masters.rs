@@ -125,7 +125,7 @@ fn table(reply: &DescribeReply, members: &[MemberStatus]) -> Result<RecordBatch,
 }
 
 fn text_of(node: &Bytes) -> String {
-    Uuid::from_slice(node).map(|node| node.to_string()).unwrap_or_default()
+    Uuid::from_slice(node).map_or_default(|node| node.to_string())
 }
 
 /// Removes a master that is permanently lost.

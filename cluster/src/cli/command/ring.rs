@@ -271,7 +271,7 @@ pub(super) async fn intact_chunks(
         for some in chunks.chunks(VERIFY_BATCH_CHUNKS) {
             let hashes = some.iter().map(|chunk| chunk.hash.clone()).collect();
             let confirmed = client.confirm(ConfirmRequest { hashes, listed: false }).await;
-            found.extend(confirmed.map(|reply| reply.into_inner().hashes).unwrap_or_default());
+            found.extend(confirmed.map_or_default(|reply| reply.into_inner().hashes));
         }
         intact.insert(*node, found);
     }

@@ -127,7 +127,7 @@ pub(super) fn request(
     let read = |error| CliError::io(format!("cannot read {}", file.display()), error);
     let text = std::fs::read_to_string(file).map_err(read)?;
     let absolute = std::path::absolute(file).map_err(read)?;
-    let directory = absolute.parent().map(Path::to_path_buf).unwrap_or_default();
+    let directory = absolute.parent().map_or_default(Path::to_path_buf);
     Ok(ExecuteRequest {
         text,
         job_name: job.name.clone().unwrap_or_default(),

@@ -1,7 +1,6 @@
 //! `rainstorm master`, `worker` and `key`.
 
 use std::collections::BTreeSet;
-use std::io::Read;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::path::Path;
 
@@ -270,7 +269,7 @@ pub(crate) async fn stdin_ended() {
     let (ended, has_ended) = oneshot::channel();
     // A thread of its own: reading standard input cannot be cancelled.
     std::thread::spawn(move || {
-        let _ = std::io::copy(&mut std::io::stdin().lock().by_ref(), &mut std::io::sink());
+        let _ = std::io::copy(&mut std::io::stdin().lock(), &mut std::io::sink());
         let _ = ended.send(());
     });
     let _ = has_ended.await;

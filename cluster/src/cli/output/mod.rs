@@ -363,7 +363,7 @@ impl RowWriter {
                         }
                         Expanded::Off => Table::for_stream(&rows.schema(), rows, None)?,
                     };
-                    text.push_str(&table.as_ref().map(Table::header).unwrap_or_default());
+                    text.push_str(&table.as_ref().map_or_default(Table::header));
                     layout.insert(table.map_or(Layout::Expanded, Layout::Table))
                 };
                 text.push_str(&match layout {

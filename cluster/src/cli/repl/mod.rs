@@ -99,7 +99,7 @@ impl Repl<'_, '_> {
             return Ok(Flow::Continue);
         }
         let begun = self.pending.take().unwrap_or_default();
-        let rest = self.session.keys().map(InputBuffer::rest).unwrap_or_default();
+        let rest = self.session.keys().map_or_default(InputBuffer::rest);
         self.editor.run_edit_commands(&[EditCommand::InsertString(begun + &rest)]);
         loop {
             match self.editor.read_line(&Prompt) {
@@ -186,7 +186,7 @@ impl Repl<'_, '_> {
         let text = match edit::edit(&self.last) {
             Ok(text) => text,
             Err(error) => {
-                error.report();
+                let _ = error.report();
                 return Flow::Continue;
             }
         };

@@ -190,7 +190,7 @@ impl<'a> Session<'a> {
             Ok(()) => {}
             Err(CliError::Interrupted) => return Outcome::Cancelled,
             Err(error) => {
-                error.report();
+                let _ = error.report();
                 return Outcome::Failed;
             }
         }

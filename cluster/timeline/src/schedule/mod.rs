@@ -307,7 +307,7 @@ impl Schedule {
     /// Makes the views of a relation that has ended read another, which thereby changes for them.
     pub(crate) fn succeed(&mut self, old: Option<RelationId>, new: RelationId, at: Timestamp) {
         let ended = old.and_then(|old| self.relations.get_mut(&old));
-        let dependents = ended.map(|it| std::mem::take(&mut it.dependents)).unwrap_or_default();
+        let dependents = ended.map_or_default(|it| std::mem::take(&mut it.dependents));
         for dependent in &dependents {
             let inputs = self.view_mut(*dependent).into_iter().flat_map(|it| &mut it.shape.inputs);
             inputs.filter(|input| Some(**input) == old).for_each(|input| *input = new);

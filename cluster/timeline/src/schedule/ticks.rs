@@ -304,7 +304,7 @@ impl Schedule {
         let Some(view) = self.view(id) else { return false };
         let mut known = self.frontier(id).max(Some(view.begun)).unwrap_or_default();
         // A view of an earlier release may have changed after its checkpoint's timestamp.
-        known = known.max(self.relations.get(&id).map(|it| it.changed).unwrap_or_default());
+        known = known.max(self.relations.get(&id).map_or_default(|it| it.changed));
         if view.shape.uses_clock && view.at.is_some() {
             // Its dependents may have passed ticks at which an earlier leader found it unchanged.
             known = known.max(view.known_since);

@@ -8,7 +8,7 @@ use super::{Planted, Simulation};
 /// Returns the situations that have occurred in a run, or the message of its failure.
 fn run(seed: u64, planted: Option<Planted>) -> Result<Vec<&'static str>, String> {
     let ran = catch_unwind(|| Simulation::new(seed, planted).run().into_keys().collect());
-    ran.map_err(|panic| panic.downcast::<String>().map(|text| *text).unwrap_or_default())
+    ran.map_err(|panic| panic.downcast::<String>().map_or_default(|text| *text))
 }
 
 #[test]

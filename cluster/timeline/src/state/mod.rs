@@ -398,7 +398,7 @@ impl State {
         boundaries.extend(relation.into_iter().flat_map(|input| self.kept_cuts(input)));
         let changes: Vec<_> =
             relation.iter().flat_map(|it| it.stored.changes.iter().cloned()).collect();
-        let stored_until = relation.and_then(Relation::files).map(|it| it.at).unwrap_or_default();
+        let stored_until = relation.and_then(Relation::files).map_or_default(|it| it.at);
         let apart = relation.map_or(Timestamp::MAX, |it| it.kept_apart_after(self.schedule.now()));
         // A former leader may yet store the changes up to any of its timestamps.
         let is_free = |change: &Change| {

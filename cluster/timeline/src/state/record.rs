@@ -319,7 +319,7 @@ impl Stored {
 
     /// Returns the timestamp at which it has replaced another relation, or zero.
     pub(crate) fn since(&self) -> Timestamp {
-        self.predecessors.last().map(|last| last.until).unwrap_or_default()
+        self.predecessors.last().map_or_default(|last| last.until)
     }
 
     /// Returns the predecessor whose rows a reader has at a timestamp, if it has not passed them all.

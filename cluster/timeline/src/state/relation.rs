@@ -193,7 +193,7 @@ impl Relation {
     /// Returns the first timestamp for which it has files. The files from before a foreign commit are
     /// not known if an earlier leader has left that commit to this one.
     pub(crate) fn readable_from(&self) -> Timestamp {
-        self.bases.first().map(|(from, _)| *from).unwrap_or_default()
+        self.bases.first().map_or_default(|(from, _)| *from)
     }
 
     /// Returns the first timestamp at which it is known to have had its present rows.
@@ -244,7 +244,7 @@ impl Relation {
 
     /// Returns the changes that its files lack, or may lack if they have not been listed.
     pub(crate) fn unstored(&self) -> impl Iterator<Item = &Arc<Change>> {
-        let stored = self.files().map(|files| files.at).unwrap_or_default();
+        let stored = self.files().map_or_default(|files| files.at);
         self.stored.between(stored, Timestamp::MAX).filter(|change| !change.is_stored)
     }
 
@@ -396,7 +396,7 @@ impl Relation {
         };
         let count = self.stored.changes.iter().take_while(is_needless).count();
         let dropped: Vec<_> = self.stored.changes.drain(..count).collect();
-        let last = dropped.last().map(|change| change.at).unwrap_or_default();
+        let last = dropped.last().map_or_default(|change| change.at);
         self.stored.lost_until = self.stored.lost_until.max(last);
         dropped
     }

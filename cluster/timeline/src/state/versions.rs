@@ -61,5 +61,5 @@ fn last_change_until(relation: &Relation, start: Timestamp) -> Timestamp {
     let steps = older.flat_map(|change| change.each_step().rev().map(move |(at, _)| (at, change)));
     // Changes that were merged into their sum end with that sum.
     let mut expired = steps.filter(|(at, change)| *at <= start || change.steps.is_empty());
-    stored.known_from().max(expired.next().map(|(at, _)| at).unwrap_or_default())
+    stored.known_from().max(expired.next().map_or_default(|(at, _)| at))
 }

@@ -292,7 +292,7 @@ impl Reporter {
             progress: Some(progress),
             tasks: self.attempt.measures(),
             event_time: progress::event_time(self.attempt.graph(), self.attempt.metrics()),
-            condition: self.condition.map(Condition::name).unwrap_or_default().to_owned(),
+            condition: self.condition.map_or_default(Condition::name).to_owned(),
             report,
         };
         let clock = &self.shared.config.connectors.clock;

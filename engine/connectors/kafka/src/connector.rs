@@ -221,7 +221,7 @@ fn affects_rows(key: &str, values: &Values) -> bool {
 
 fn warnings(kind: TableKind, options: &Values) -> Vec<String> {
     let properties = Properties::parse(kind.connector(), &Options::new(options));
-    properties.map(|properties| properties.warnings().to_vec()).unwrap_or_default()
+    properties.map_or_default(|properties| properties.warnings().to_vec())
 }
 
 /// Describes the commits of a source that has a consumer group.

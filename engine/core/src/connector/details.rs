@@ -86,6 +86,6 @@ impl RowDetails {
     #[doc(hidden)]
     #[must_use]
     pub fn notes(&self) -> InputNotes {
-        self.origins.as_ref().map(|origins| origins.notes()).unwrap_or_default()
+        self.origins.as_ref().map_or_default(|origins| origins.notes())
     }
 }

@@ -68,7 +68,7 @@ pub(super) fn call_sql(function: &str, args: &[String], returns: &DataType) -> O
         }
         ("json_query" | JSON_QUERY_ARRAY, [document, path, wrapper, empty, error]) => {
             let wrapper = Some(words(wrapper)).filter(|words| words != "WITHOUT");
-            let wrapper = wrapper.map(|words| format!(" {words} WRAPPER")).unwrap_or_default();
+            let wrapper = wrapper.map_or_default(|words| format!(" {words} WRAPPER"));
             let (empty, error) = (on(empty, "", "EMPTY"), on(error, "", "ERROR"));
             format!("JSON_QUERY({document}, {path}{}{wrapper}{empty}{error})", returning())
         }

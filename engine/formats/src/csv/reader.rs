@@ -168,7 +168,7 @@ impl CsvDecoder {
         let field = self.schema.field(column);
         let mut misfit = |row: usize, reason: String, advice: Option<String>| {
             let (name, reason) = (field.name(), shortened(&reason));
-            let advice = advice.map(|advice| format!("; {advice}")).unwrap_or_default();
+            let advice = advice.map_or_default(|advice| format!("; {advice}"));
             misfits.push((row, format!("field {} '{name}': {reason}{advice}", place + 1)));
         };
         // Quoting affects only strings: a quoted number is a number, and a quoted null literal is

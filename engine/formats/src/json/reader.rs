@@ -260,7 +260,7 @@ impl RowDecoder for JsonDecoder {
     }
 
     fn take_notes(&mut self) -> InputNotes {
-        self.file.as_mut().map(FileRows::take_notes).unwrap_or_default()
+        self.file.as_mut().map_or_default(FileRows::take_notes)
     }
 
     fn has_key(&self, column: &str) -> Vec<bool> {
@@ -268,7 +268,7 @@ impl RowDecoder for JsonDecoder {
     }
 
     fn ignored_keys(&self) -> Vec<String> {
-        self.file.as_ref().map(FileRows::ignored_keys).unwrap_or_default()
+        self.file.as_ref().map_or_default(FileRows::ignored_keys)
     }
 }
 

@@ -209,7 +209,7 @@ enum Outcome {
 }
 
 fn outcome(status: StatusCode, answer: Value, is_post: bool) -> Outcome {
-    let said = answer["message"].as_str().map(|it| format!(": {it}")).unwrap_or_default();
+    let said = answer["message"].as_str().map_or_default(|it| format!(": {it}"));
     let cause = format!("HTTP {status}{said}");
     match status.as_u16() {
         200..300 if is_post || answer["schema"].is_string() => Outcome::Done(Some(answer)),

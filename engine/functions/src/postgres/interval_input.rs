@@ -86,7 +86,7 @@ fn read_fields(text: &str, last_unit: Parts) -> Option<Parts> {
         let is_unit = field.starts_with(char::is_alphabetic);
         let (digits, own_sign) = signed(field);
         let (quantity, next_unit) = if is_unit {
-            (Some([0; 3]).filter(|_| !awaits_number), Some(unit_of(field)?))
+            ((!awaits_number).then_some([0; 3]), Some(unit_of(field)?))
         } else if digits.contains(':') {
             (clock(digits).filter(|_| !awaits_number), Some(DAYS))
         } else if let Some((years, months)) = digits.split_once('-') {

@@ -215,7 +215,7 @@ impl Indexes {
         if let Some(layout) = known.and_then(|used| used.layouts.get(columns)) {
             return Ok(Arc::clone(layout));
         }
-        let mut layouts = known.map(|used| used.layouts.clone()).unwrap_or_default();
+        let mut layouts = known.map_or_default(|used| used.layouts.clone());
         let layout = Layout::new(relation, columns)?;
         layouts.insert(columns.to_vec(), Arc::clone(&layout));
         all.insert(relation.url().to_owned(), Used { relation: Arc::clone(relation), layouts });
@@ -233,7 +233,7 @@ impl Indexes {
     pub fn in_use(&self, relation: &Arc<Definition>) -> Vec<Vec<usize>> {
         let all = lock(&self.used);
         let used = all.get(relation.url()).filter(|used| used.relation == *relation);
-        used.map(|used| used.layouts.keys().cloned().collect()).unwrap_or_default()
+        used.map_or_default(|used| used.layouts.keys().cloned().collect())
     }
 
     /// Stores the runs that the large files of a snapshot lack in an index.

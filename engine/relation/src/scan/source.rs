@@ -146,7 +146,7 @@ impl RowsSource {
 
     /// Returns the scan of these files, or else the source's own.
     fn opened(&self, files: Option<Files>) -> Result<Arc<Opened>> {
-        let envelope = files.as_ref().map(envelope_of).unwrap_or_default();
+        let envelope = files.as_ref().map_or_default(envelope_of);
         let mut last = lock(&self.opened);
         if let Some(opened) = last.as_ref().filter(|opened| opened.envelope.0 == envelope.0) {
             return Ok(Arc::clone(opened));

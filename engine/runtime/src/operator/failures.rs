@@ -421,7 +421,7 @@ mod tests {
     /// Returns the rows that pass, or the error.
     fn feed(failures: &mut Failures, rows: &str) -> String {
         match failures.evaluate(batch(&schema("n:int name:text"), rows), divide) {
-            Ok(rest) => rest.map(|(rest, ())| text(&rest).join(", ")).unwrap_or_default(),
+            Ok(rest) => rest.map_or_default(|(rest, ())| text(&rest).join(", ")),
             Err(error) => error.to_string(),
         }
     }

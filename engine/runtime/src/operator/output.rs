@@ -100,7 +100,7 @@ impl Output {
 
     /// Removes the late rows.
     pub(crate) fn take_late(&mut self) -> Vec<RecordBatch> {
-        self.late.as_mut().map(std::mem::take).unwrap_or_default()
+        self.late.as_mut().map_or_default(std::mem::take)
     }
 
     /// Checks that the budget has room for a result of `bytes`, before it is computed.

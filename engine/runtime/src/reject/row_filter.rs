@@ -62,7 +62,7 @@ impl RowFilter {
 
     /// Returns the dead letters since the last call.
     pub(crate) fn take_letters(&mut self) -> Vec<DeadLetter> {
-        self.letters.as_mut().map(std::mem::take).unwrap_or_default()
+        self.letters.as_mut().map_or_default(std::mem::take)
     }
 
     /// Returns the number of rejected rows. `skipped` is the number of malformed rows that the

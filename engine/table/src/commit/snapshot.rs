@@ -161,7 +161,7 @@ impl Snapshot {
             // A file that has lost its provenance can still be removed.
             Some(None) => {
                 let provenance = Provenance::read(&self.root, entry.name).await?;
-                Ok(provenance.map(|it| it.authors()).unwrap_or_default())
+                Ok(provenance.map_or_default(|it| it.authors()))
             }
         }
     }

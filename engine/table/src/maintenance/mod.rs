@@ -174,7 +174,7 @@ impl Maintainer {
     /// Deletes the files whose grace period and leases have ended, and the records that nothing needs.
     async fn sweep(&self, snapshot: &mut Snapshot) -> Result<()> {
         let leases = self.context.storage.extension::<FileLeases>();
-        if let Leased::Files(leased) = leases.map(|leases| leases.0()).unwrap_or_default() {
+        if let Leased::Files(leased) = leases.map_or_default(|leases| leases.0()) {
             snapshot.sweep_except(&leased, self.settings.grace_period, self.now_ms()).await?;
         }
         losses::prune(snapshot.root()).await

@@ -62,7 +62,7 @@ impl<'a, M: Measure> Lineage<'a, M> {
                 others.into_iter().map(defined).fold(M::default(), M::either)
             }
             LogicalPlan::Projection(projection) => defined(&projection.expr[index]),
-            LogicalPlan::Aggregate(it) => it.group_expr.get(index).map(defined).unwrap_or_default(),
+            LogicalPlan::Aggregate(it) => it.group_expr.get(index).map_or_default(defined),
             LogicalPlan::SubqueryAlias(_) | LogicalPlan::Union(_) => {
                 let inputs = node.inputs().into_iter();
                 inputs.map(|input| self.of_output(input, index)).fold(M::default(), M::either)

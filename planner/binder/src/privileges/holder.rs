@@ -214,7 +214,7 @@ impl Holder {
         let is_new = privilege == Privilege::Select
             && checked.insert((self.identity.clone(), name.to_owned(), is_stored));
         let Some(owner) = is_new.then(|| self.reader_for(name)).flatten() else { return Ok(()) };
-        let inputs = catalog.exact_relation(name).map(|it| self.inputs_of(it)).unwrap_or_default();
+        let inputs = catalog.exact_relation(name).map_or_default(|it| self.inputs_of(it));
         let is_stored = is_stored || catalog.exact_table(name).is_some();
         let check = |(input, reads_errors): &(String, bool)| {
             owner.check_below(input, privilege, is_stored, checked)?;
@@ -250,7 +250,7 @@ impl Holder {
         let is_outside = |mention: &Mention| {
             mention.name.contains(['/', '.']) && mention.find(catalog).is_none()
         };
-        let mentions = catalog.exact_relation(view).map(mentions_of).unwrap_or_default();
+        let mentions = catalog.exact_relation(view).map_or_default(mentions_of);
         mentions.iter().filter(|mention| mention.namespace == Namespace::Relation).any(is_outside)
     }
 

@@ -61,7 +61,7 @@ pub fn edits_for(
     };
     let mut resolver = Resolver { edits: Some(edits), ..Resolver::new(context) };
     resolver.query(&mut query.clone(), None);
-    let found = resolver.edits.take().map(|edits| edits.found).unwrap_or_default();
+    let found = resolver.edits.take().map_or_default(|edits| edits.found);
     resolver.finish(found)
 }
 

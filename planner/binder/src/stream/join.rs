@@ -77,7 +77,7 @@ pub fn is_lookup(join: &Join) -> bool {
 
 /// Returns the predicates of a join other than its equi-join keys.
 pub fn conditions(join: &Join) -> Vec<Expr> {
-    let all = join.filter.as_ref().map(split_conjunction).unwrap_or_default();
+    let all = join.filter.as_ref().map_or_default(split_conjunction);
     all.into_iter().cloned().collect()
 }
 

@@ -38,7 +38,7 @@ pub(super) fn table_in<T: Visit>(error: &SqlError, node: &T) -> Option<Span> {
             }
         }
     }
-    let message = Some(&error.message).filter(|_| error.code == SqlErrorCode::InvalidOption)?;
+    let message = (error.code == SqlErrorCode::InvalidOption).then_some(&error.message)?;
     let (name, _) = message.split_once("table '")?.1.split_once('\'')?;
     visit(node, &mut Named(name)).break_value().filter(|span| span.start.line > 0)
 }

@@ -52,8 +52,7 @@ pub(super) fn describe(site: &Site<'_>, default: &Planned, flink: &Planned) -> O
     }
     let names = &flink.functions;
     let variant = flink_variants().find(|variant| names.iter().any(|it| it == variant.function));
-    let reason =
-        variant.map(|variant| format!(", where it {}", variant.difference)).unwrap_or_default();
+    let reason = variant.map_or_default(|variant| format!(", where it {}", variant.difference));
     let found = match (default.exprs.as_slice(), flink.exprs.as_slice()) {
         // The samples would not have a value for each key. Only a repeated key matters.
         _ if is_called(site.expr, &["MAP"]) && !site.schema.fields().is_empty() => {

@@ -114,7 +114,7 @@ pub fn annotated_graph(graph: &JobGraph, notes: &dyn Fn(&Stage) -> Vec<String>) 
     let mut text = String::new();
     for stage in &graph.stages {
         let mut notes = notes(stage).into_iter();
-        let note = notes.next().map(|note| format!(" -- {note}")).unwrap_or_default();
+        let note = notes.next().map_or_default(|note| format!(" -- {note}"));
         // Writing to a string does not fail.
         let _ = writeln!(text, "Stage {} (parallelism {}){note}", stage.id, stage.parallelism);
         for line in stage_lines(stage, graph.is_in_delta_join(stage)) {

@@ -142,9 +142,7 @@ impl ScanSite {
     fn inlines_too_much(&self, expr: &Expr, schema: &DFSchema) -> bool {
         let definition = |column: &Column| {
             let defined = schema.maybe_index_of_column(column).map(|index| &self.columns[index]);
-            defined
-                .map(|it| Inlined::of_definition(it, &|_| Inlined::default()))
-                .unwrap_or_default()
+            defined.map_or_default(|it| Inlined::of_definition(it, &|_| Inlined::default()))
         };
         Inlined::of(expr, &definition).is_excessive()
     }

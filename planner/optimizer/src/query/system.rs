@@ -187,7 +187,7 @@ fn kind(schema: &str, relation: &Relation) -> &'static str {
 fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> Value {
     let (session, full) = (context.session, relation.name());
     let own = session.layers().find(|layer| layer.exact_relation(full).is_some());
-    let uses = own.map(|layer| inputs(session, layer, full)).unwrap_or_default();
+    let uses = own.map_or_default(|layer| inputs(session, layer, full));
     let owner = own.and_then(|layer| layer.owner(Namespace::Relation, full)).map(name_of);
     let (query, temporary) = (
         query_of(session, relation, !SearchPath::of(session, None).is_public()),

@@ -126,7 +126,7 @@ impl Finder<'_> {
             (LogicalPlan::SubqueryAlias(_), _) | (_, None) => None,
             (_, Some(open)) => match node_of::<Watermark>(plan) {
                 Some(watermark) => Some(self.watermark(open, watermark, semantics)?),
-                None => Some(open).filter(|_| plan.inputs().len() == 1),
+                None => (plan.inputs().len() == 1).then_some(open),
             },
         };
         Ok(open.filter(|open| open.awaits_watermark || !open.undefined.is_empty()))

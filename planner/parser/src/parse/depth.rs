@@ -79,7 +79,7 @@ pub(super) fn check(tokens: &[TokenWithSpan]) -> Result<(), SqlError> {
             Role::Statement => *level = Level::default(),
             Role::Other => {}
         }
-        let deepest = levels.last().map(Level::depth).unwrap_or_default();
+        let deepest = levels.last().map_or_default(Level::depth);
         let outside = levels.iter().rev().skip(1).map(Level::outside);
         let depth = outside.fold(deepest, |sum, own| sum.plus(&own));
         if depth.operators > OPERATORS_MAX || depth.queries > QUERIES_MAX {

@@ -23,7 +23,7 @@ impl StatementParser<'_> {
         let table = values(&self.parse_parts()?);
         let has_list = self.parser.peek_token_ref().token == Token::LParen;
         let mut key = ForeignKey {
-            name: name.map(|name| name.value.clone()).unwrap_or_default(),
+            name: name.map_or_default(|name| name.value.clone()),
             columns: values(columns),
             referenced: if has_list {
                 values(&self.parse_names_in_parentheses()?)

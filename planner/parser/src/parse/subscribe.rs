@@ -59,7 +59,7 @@ fn candidates(tokens: &[TokenWithSpan]) -> Vec<Indexed<'_>> {
     let groups = inner.split(|(_, token)| token.token == Token::LParen);
     let mut queries =
         groups.filter(|group| group.iter().any(|(_, token)| is_word(token, "SELECT")));
-    queries.next().map(<[_]>::to_vec).unwrap_or_default()
+    queries.next().map_or_default(<[_]>::to_vec)
 }
 
 /// Removes `AS OF expression` from a statement, where it would be taken for an alias, and returns the

@@ -202,7 +202,7 @@ fn signature(call: &Call<'_>) -> Option<(String, Type)> {
 }
 
 fn comment(call: &Call<'_>, wanted: i64) -> Value {
-    let comments = object(call).map(Object::comments).unwrap_or_default();
+    let comments = object(call).map_or_default(Object::comments);
     comments.into_iter().find(|(number, _)| *number as i64 == wanted).map(|(_, text)| text).into()
 }
 
@@ -213,7 +213,7 @@ fn index_definition(call: &Call<'_>) -> Option<String> {
         return Some(call.objects().index_sql(table, index, call.flag(2)));
     };
     let mut columns = index.definition.columns.iter().chain(&index.definition.included);
-    Some(columns.nth(position).map(|name| quote(name)).unwrap_or_default())
+    Some(columns.nth(position).map_or_default(|name| quote(name)))
 }
 
 fn constraint_definition(call: &Call<'_>) -> Option<String> {

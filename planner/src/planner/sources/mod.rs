@@ -177,7 +177,7 @@ impl ScriptPlanner<'_> {
     ) -> Result<String, SqlErrors> {
         let mut mirrors = Vec::new();
         for table in named.unwrap_or_default() {
-            let schema = table.schema.as_ref().map(|it| it.value.clone()).unwrap_or_default();
+            let schema = table.schema.as_ref().map_or_default(|it| it.value.clone());
             let mut mirror = Mirror::new(RemoteName { schema, table: table.name.value.clone() });
             configure_mirror(&mut mirror, &table.options)?;
             mirrors.push(mirror);

@@ -19,11 +19,11 @@ fn graph(sql: &str) -> JobGraph {
     );
     let script = Script { text, base_directory: "/".into(), ..Script::default() };
     let steps = Planner::new(&clock).plan_steps(&mut Session::default(), &script);
-    let jobs = steps.expect("plans").into_iter().filter_map(|step| match step {
+    let mut jobs = steps.expect("plans").into_iter().filter_map(|step| match step {
         Step::Job(job) => Some(job.graph),
         _ => None,
     });
-    jobs.last().expect("a job")
+    jobs.next_back().expect("a job")
 }
 
 #[test]

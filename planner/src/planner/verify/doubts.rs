@@ -187,9 +187,8 @@ fn keys(order: &[SortExpr]) -> impl Iterator<Item = &Expr> + Clone {
 fn decides<'e>(exprs: impl IntoIterator<Item = &'e Expr>, plan: &LogicalPlan) -> bool {
     let columns: Vec<_> =
         exprs.into_iter().filter_map(|expr| column_of(expr, plan.schema())).collect();
-    let mut keys = derive(plan, Results::Changes)
-        .map(|derived| derived.properties.upsert_keys)
-        .unwrap_or_default();
+    let mut keys =
+        derive(plan, Results::Changes).map_or_default(|derived| derived.properties.upsert_keys);
     keys.push((0..plan.schema().fields().len()).collect());
     keys.iter().any(|key| key.iter().all(|column| columns.contains(column)))
 }

@@ -58,7 +58,7 @@ fn option_table(prefix: &str, options: &[OptionSpec]) -> String {
     }
     let row = |option: &OptionSpec| {
         let key = code(&format!("{prefix}{}", option.key));
-        let default = option.default.filter(|it| !it.is_empty()).map(code).unwrap_or_default();
+        let default = option.default.filter(|it| !it.is_empty()).map_or_default(code);
         [key, values(option), default, option.description.to_owned()]
     };
     table(["option", "values", "default", "meaning"], options.iter().map(row))

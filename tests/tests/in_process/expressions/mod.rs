@@ -40,7 +40,6 @@ fn optimized_expressions_keep_their_values_in_the_postgres_dialect() {
     check_all(Dialect::Postgres);
 }
 
-#[expect(clippy::print_stdout, reason = "a long run shows its faults as it finds them")]
 fn check_all(dialect: Dialect) {
     let first = test_size::variable("RAINSTORM_EXPRESSIONS_SEED").unwrap_or(SEED);
     let cases = test_size::count("RAINSTORM_EXPRESSIONS_CASES", 80, 400);

@@ -122,7 +122,7 @@ async fn random_joins_give_the_rows_of_their_written_order() {
 /// Declares three tables with these numbers of rows. A table without a number is unbounded.
 fn tables(rows: [Option<u64>; 3]) -> String {
     let table = |(name, rows): (&str, Option<u64>)| {
-        let rows = rows.map(|rows| format!(", 'number-of-rows' = '{rows}'")).unwrap_or_default();
+        let rows = rows.map_or_default(|rows| format!(", 'number-of-rows' = '{rows}'"));
         format!(
             "CREATE TABLE {name} ({name}1 INT, {name}2 INT)
              WITH ('connector' = 'datagen', 'rows-per-second' = '10'{rows});"

@@ -84,7 +84,7 @@ fn report(found: &Found) -> String {
             if !shown.insert(parts.clone()) {
                 continue;
             }
-            let detail = same(&small).map(|difference| difference.detail).unwrap_or_default();
+            let detail = same(&small).map_or_default(|difference| difference.detail);
             let script = small.script();
             // Writing into a string does not fail.
             let _ = writeln!(text, "== seed {seed}: {kind}: {parts:?}\n{script}{detail}");
@@ -117,7 +117,6 @@ fn random_queries_work_with_decimals_nested_types_and_time_zones() {
     check_all(Case::with_other_types, 600);
 }
 
-#[expect(clippy::print_stdout, reason = "a test tells its seed")]
 fn check_all(make: fn(&mut Random) -> Case, cases: u64) {
     let seed = first_seed();
     let cases = case_count(cases);

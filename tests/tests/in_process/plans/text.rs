@@ -165,7 +165,7 @@ impl Text<'_> {
                 format!("{} OVER ({window} ROWS {back} PRECEDING)", self.call(call, input))
             }
         };
-        let qualify = at_most.map(|most| format!(" QUALIFY {call} <= {most}")).unwrap_or_default();
+        let qualify = at_most.map_or_default(|most| format!(" QUALIFY {call} <= {most}"));
         let head = head(node, names(input).chain([call]));
         format!("SELECT {head} FROM {}{qualify}", self.relation(input))
     }

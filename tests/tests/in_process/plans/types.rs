@@ -41,7 +41,7 @@ impl Types {
 
     pub(crate) fn settings(self) -> String {
         let set = |(zone, _)| format!("SET 'table.local-time-zone' = '{zone}';\n");
-        self.zone.map(set).unwrap_or_default()
+        self.zone.map_or_default(set)
     }
 
     pub(crate) fn timestamp(self) -> &'static str {

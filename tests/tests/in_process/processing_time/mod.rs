@@ -1,8 +1,6 @@
 //! Compares processing-time windows on a simulated clock with a simple reference. Events arrive at
 //! a fixed rate, so the window of each is known.
 
-#![expect(clippy::unwrap_used, reason = "these are tests")]
-
 mod above;
 mod job;
 mod sessions;

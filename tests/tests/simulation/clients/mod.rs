@@ -176,7 +176,7 @@ impl Client {
 
 /// Returns a query of relations. If there are several, its first column has their index.
 fn select(relations: &[String], key: Option<i64>) -> String {
-    let filter = key.map(|key| format!(" WHERE k = {key}")).unwrap_or_default();
+    let filter = key.map_or_default(|key| format!(" WHERE k = {key}"));
     if let [relation] = relations {
         return format!("SELECT {} FROM {relation}{filter}", columns_of(relation));
     }

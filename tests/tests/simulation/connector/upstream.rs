@@ -110,7 +110,7 @@ impl Upstream for Database {
 
     async fn copy(&self, subscription: &Subscription, range: KeyRange) -> Result<Copy> {
         let end = self.log.borrow().len();
-        let mut rows = self.log.borrow().last().map(|last| last.rows.clone()).unwrap_or_default();
+        let mut rows = self.log.borrow().last().map_or_default(|last| last.rows.clone());
         match range {
             KeyRange::All => {}
             KeyRange::After(last, limit) => {

@@ -163,7 +163,7 @@ impl Outboxes {
         last: Option<&Manifest>,
     ) -> Result<()> {
         let (run, generation) = (head.writes_as(&self.job.id), Generation(head.generation));
-        let staged = last.map(Manifest::committables).unwrap_or_default();
+        let staged = last.map_or_default(Manifest::committables);
         for (spec, outbox) in &self.sinks {
             let writers = Publication::by_writer(staged.get(&spec.id).map_or(&[], Vec::as_slice))?;
             let writers: Vec<_> = writers.into_keys().collect();

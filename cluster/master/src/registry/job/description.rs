@@ -33,8 +33,8 @@ impl Job {
         let Some(graph) = self.graph() else { return job };
         let stages = graph.stages.iter().map(|stage| client::Stage {
             id: stage.id.0,
-            source: stage.source.as_ref().map(|it| it.table.clone()).unwrap_or_default(),
-            sink: stage.sink.as_ref().map(|it| it.table.clone()).unwrap_or_default(),
+            source: stage.source.as_ref().map_or_default(|it| it.table.clone()),
+            sink: stage.sink.as_ref().map_or_default(|it| it.table.clone()),
         });
         let edges = graph.edges.iter().map(|edge| {
             let partitioning = match edge.partitioning {

@@ -202,7 +202,7 @@ mod tests {
                 one.remove(hash);
             }
             let cuts: Vec<u64> = cuts.into_iter().collect();
-            let ranges = cuts.chunks_exact(2).filter_map(|two| KeyRange::new(two[0], two[1]));
+            let ranges = cuts.as_chunks().0.iter().filter_map(|&[from, to]| KeyRange::new(from, to));
             for ranges in [vec![KeyRange::ALL], ranges.collect()] {
                 let [here, there] = [&one, &two].map(|inventory| -> Chunks {
                     let all = inventory.within(KeyRange::ALL).map(|(hash, held)| (*hash, held.length));

@@ -115,7 +115,7 @@ impl World {
 
     /// Starts a node, from the synced state of its disk if it ran before.
     pub(super) fn start(&self, id: Uuid) {
-        let disk = self.nodes().get(&id).map(|it| it.disk.after_crash(0)).unwrap_or_default();
+        let disk = self.nodes().get(&id).map_or_default(|it| it.disk.after_crash(0));
         let config = Config {
             disk: disk.shared(),
             cache_bytes: 0,

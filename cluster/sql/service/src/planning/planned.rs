@@ -71,7 +71,7 @@ impl Planned {
     pub(crate) fn catalog_changes(&self) -> Vec<(Namespace, String, Change)> {
         let since =
             |(shared, _): &(Arc<Snapshot>, _)| self.session.catalog.changes_since(&shared.catalog);
-        self.base.as_ref().map(since).unwrap_or_default()
+        self.base.as_ref().map_or_default(since)
     }
 
     /// Returns the catalog as it is after the script.

@@ -198,7 +198,7 @@ impl ScriptPlanner {
         first: Option<&Planned>,
         resumed: Option<&str>,
     ) -> Result<Started, Stop> {
-        let storage = first.map(|it| it.checkpoint_storage.clone()).unwrap_or_default();
+        let storage = first.map_or_default(|it| it.checkpoint_storage.clone());
         let user = User::of(&script_of(request).variables).filter(|it| it.as_owner().is_some());
         if user.is_some() && (!request.from.is_empty() || !storage.is_empty()) {
             return Err(users::denied("only admins may name the place of a checkpoint"));
@@ -273,7 +273,7 @@ impl ScriptPlanner {
 
 /// Returns the dialect and the time zone of a savepoint as settings, unless the script has them.
 fn inherited(saved: Semantics, first: Option<&Planned>) -> BTreeMap<String, String> {
-    let own = first.and_then(|it| it.durable_jobs().next()).map(|(_, own)| own).unwrap_or_default();
+    let own = first.and_then(|it| it.durable_jobs().next()).map_or_default(|(_, own)| own);
     let default = Semantics::default();
     let mut settings = BTreeMap::new();
     if own.dialect == default.dialect && saved.dialect != default.dialect {

@@ -24,8 +24,7 @@ pub(crate) struct Seen {
 
 impl Seen {
     pub(super) fn session(&self, own: &SessionState) -> Session {
-        let uncommitted_views =
-            self.uncommitted.as_ref().map(Uncommitted::views).unwrap_or_default();
+        let uncommitted_views = self.uncommitted.as_ref().map_or_default(Uncommitted::views);
         Session { uncommitted_views, ..session_of(&self.snapshot, own) }
     }
 }

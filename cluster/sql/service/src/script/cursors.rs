@@ -97,7 +97,7 @@ impl ScriptRun {
 
 /// Releases the positions from which no job can continue, for as long as it is polled.
 pub(crate) async fn release_all(node: Context, opener: Arc<Opener>) {
-    for round in 0.. {
+    for round in 0..=u64::MAX {
         node.clock.sleep(INTERVAL).await;
         let Some(timeline) = opener.if_open() else { continue };
         for (name, held) in timeline.cursors() {

@@ -89,7 +89,7 @@ impl ScriptRun {
             && self.begins_with_server(&steps);
         let waits = !self.is_resumed && request.variables.contains_key(WAIT);
         let awaited = self.awaited(&steps);
-        let reports = Some(self.spawn(steps, warnings)).filter(|_| waits);
+        let reports = waits.then_some(self.spawn(steps, warnings));
         send(events, Event::JobStarted(started)).await?;
         if let Some(reports) = reports {
             return scripts.wait_for(&awaited, reports, events).await;

@@ -72,7 +72,7 @@ impl ScriptHost {
         let client = scripts.upgrade().and_then(|scripts| scripts.sessions.clients.of(request));
         Arc::new(Self {
             scripts,
-            client: client.as_ref().map(Arc::downgrade).unwrap_or_default(),
+            client: client.as_ref().map_or_default(Arc::downgrade),
             user: User::of(&request.variables.clone().into_iter().collect()),
             state: Mutex::default(),
         })
@@ -95,8 +95,7 @@ impl ScriptHost {
         work: impl FnOnce(Arc<Scripts>) -> F,
     ) -> HostResult<T> {
         let scripts = self.scripts.upgrade().ok_or(Interrupted)?;
-        let ended =
-            lock(&self.state).step.as_ref().map(|step| step.ended.clone()).unwrap_or_default();
+        let ended = lock(&self.state).step.as_ref().map_or_default(|step| step.ended.clone());
         let ((sender, result), runtime) = (mpsc::channel(), scripts.runtime.clone());
         let work = work(scripts);
         runtime
@@ -129,8 +128,7 @@ impl Host for ScriptHost {
     fn sessions(&self) -> Vec<Activity> {
         self.scripts
             .upgrade()
-            .map(|scripts| scripts.sessions.activities(self.user.as_ref()))
-            .unwrap_or_default()
+            .map_or_default(|scripts| scripts.sessions.activities(self.user.as_ref()))
     }
 
     fn statements(&self, resets: bool) -> Vec<ListedStatement> {

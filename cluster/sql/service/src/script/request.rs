@@ -48,8 +48,7 @@ impl Scripts {
         }
         let changes = client
             .as_ref()
-            .map(|client| std::mem::take(&mut *lock(&client.setting_changes)))
-            .unwrap_or_default();
+            .map_or_default(|client| std::mem::take(&mut *lock(&client.setting_changes)));
         let advisory_locks = client.and_then(|client| client.token_of_locks());
         let last = match ended {
             Ok(Timestamp(timestamp)) => {

@@ -134,8 +134,7 @@ impl ScriptRun {
             Some(rows) => format!("{rows} rows"),
             None => "rows".to_owned(),
         };
-        let origin =
-            job.filter(|_| self.is_file()).map(|job| format!(" of job {job}")).unwrap_or_default();
+        let origin = job.filter(|_| self.is_file()).map_or_default(|job| format!(" of job {job}"));
         let remedy = if is_created {
             "use CREATE OR REPLACE TABLE".to_owned()
         } else {

@@ -191,8 +191,7 @@ impl Scripts {
     fn is_due(&self, url: &str, directory: &mut Directory, return_ms: [i64; 2]) -> bool {
         let now_ms = self.node.clock.now_ms();
         let client = self.sessions.clients.find(&directory.owner.client);
-        let activity =
-            client.as_ref().map(|client| lock(&client.activity).clone()).unwrap_or_default();
+        let activity = client.as_ref().map_or_default(|client| lock(&client.activity).clone());
         if !activity.session.is_empty() {
             directory.session = activity.session;
         }
@@ -229,7 +228,7 @@ impl ScriptRun {
             let directories = scripts.temporary_directories().await?;
             let client = scripts.sessions.clients.of(request);
             let owner = TemporaryOwner {
-                client: client.as_ref().map(|client| client.name.clone()).unwrap_or_default(),
+                client: client.as_ref().map_or_default(|client| client.name.clone()),
                 is_attached: client.is_some_and(|client| client.protocol == Protocol::Postgres),
                 job: self.named.then(|| self.name.clone()),
             };

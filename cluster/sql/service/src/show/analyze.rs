@@ -20,7 +20,7 @@ pub(crate) const PLAN_COLUMN: &str = "plan";
 pub(crate) async fn job(job: &Job, events: &Events) -> Result<(), Stop> {
     let unplaced = || Error::Invalid(format!("no task of job {} has run", job.id));
     let (graph, stages) = (job.graph().ok_or_else(unplaced)?, by_stage(&job.tasks()));
-    let notes = |stage: &Stage| stages.get(&stage.id.0).map(notes).unwrap_or_default();
+    let notes = |stage: &Stage| stages.get(&stage.id.0).map_or_default(notes);
     let text = annotated_graph(&graph, &notes);
     show_plan("job graph", &text, events).await
 }

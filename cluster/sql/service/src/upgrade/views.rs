@@ -10,7 +10,7 @@ use rainstorm_jobs::{CheckpointStore, Manifest};
 
 /// Returns the last checkpoint of such a build whose number is at most `max`.
 pub(crate) async fn checkpoint(store: &CheckpointStore, max: u64) -> Result<Option<Manifest>> {
-    let kept = store.head().await?.map(|held| held.head.checkpoints).unwrap_or_default();
+    let kept = store.head().await?.map_or_default(|held| held.head.checkpoints);
     let Some(checkpoint) = kept.iter().rfind(|it| it.epoch <= max) else { return Ok(None) };
     store.manifest(checkpoint).await.map(Some)
 }

@@ -195,7 +195,7 @@ impl Users {
 
     /// Like [`for_planner`](Self::for_planner), but returns no users rather than read them.
     pub(crate) fn if_cached(&self) -> rainstorm_planner::Accounts {
-        self.cached.borrow().as_ref().map(|file| file.for_planner()).unwrap_or_default()
+        self.cached.borrow().as_ref().map_or_default(|file| file.for_planner())
     }
 
     /// Returns a receiver that is notified at each later change.

@@ -169,7 +169,7 @@ async fn prune(directory: &str, keep: u32) -> Result<()> {
 
 /// Prints why a backup cannot be read.
 fn report_damage(number: u64, error: &FsError) -> CliError {
-    CliError::failed(format!("backup {number} cannot be restored"), error).report();
+    let _ = CliError::failed(format!("backup {number} cannot be restored"), error).report();
     CliError::Reported
 }
 

@@ -56,7 +56,7 @@ pub(super) async fn get(
     let transfers = distinct(transfers)?;
     let copies = if recursive { stale::find(shared, &transfers).await? } else { Vec::new() };
     each(&transfers, async |Transfer { source, target }| {
-        let parent = target.parent().map(PathBuf::from).unwrap_or_default();
+        let parent = target.parent().map_or_default(PathBuf::from);
         let made = tokio::fs::create_dir_all(&parent).await;
         made.map_err(|error| CliError::io(format!("cannot make {}", parent.display()), error))?;
         get_file(store, source, target).await

@@ -324,7 +324,7 @@ async fn each<T>(all: &[T], mut work: impl AsyncFnMut(&T) -> Result<()>) -> Resu
             // With a single item, the caller reports the error.
             Err(error) if all.len() == 1 => return Err(error),
             Err(error) => {
-                error.report();
+                let _ = error.report();
                 result = Err(CliError::Reported);
             }
         }

@@ -96,7 +96,7 @@ fn screen(
         if job.ended_ms == 0 && !job.tasks.is_empty() {
             let attempt = |job: &Job| (job.id.clone(), job.generation, job.attempt);
             let before = before.iter().find(|it| attempt(it) == attempt(job));
-            let before = before.map(|job| by_stage(&job.tasks)).unwrap_or_default();
+            let before = before.map_or_default(|job| by_stage(&job.tasks));
             lines.extend(operators(job, &before, now, width));
         }
         lines.push(String::new());
@@ -156,7 +156,7 @@ impl Period {
             rate(|it| it.rows_out),
             percent(added(|it| it.busy_ns), self.total_ns),
             percent(self.back_pressured_ns, self.total_ns),
-            operator.watermark_ms.map(|watermark| lag(now - watermark)).unwrap_or_default(),
+            operator.watermark_ms.map_or_default(|watermark| lag(now - watermark)),
             short(operator.state_bytes as f64) + "B",
             self.tasks.to_string(),
             operator.rows_in.to_string(),

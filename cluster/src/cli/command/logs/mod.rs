@@ -79,7 +79,7 @@ fn request(arguments: &Logs, now_us: i64) -> Result<SearchRequest> {
     };
     let around = |own: Option<u32>| own.or(arguments.context).unwrap_or(0);
     let begins_late = arguments.follow && arguments.since.is_none();
-    let level = arguments.level.map(level_to_wire).unwrap_or_default();
+    let level = arguments.level.map_or_default(level_to_wire);
     Ok(SearchRequest {
         pattern: arguments.grep.clone(),
         ignore_case: arguments.ignore_case,

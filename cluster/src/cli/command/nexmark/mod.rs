@@ -69,7 +69,7 @@ pub(crate) async fn nexmark(nexmark: Nexmark, context: &Context) -> Result<()> {
             Err(CliError::Interrupted) => return Err(CliError::Interrupted),
             Err(error) => {
                 write_stderr(&format!("{} failed\n", query.name));
-                error.report();
+                let _ = error.report();
                 failed.push(query.name);
             }
         }

@@ -27,7 +27,7 @@ pub(super) async fn run(test: &Test, context: &Context) -> Result<()> {
             let before = versions(test);
             match Box::pin(run_once(test)).await {
                 Err(error @ (CliError::Failed { .. } | CliError::Reported)) if test.watch => {
-                    error.report();
+                    let _ = error.report();
                 }
                 Ok(()) if test.watch => {}
                 outcome => return outcome,

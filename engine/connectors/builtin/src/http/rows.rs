@@ -15,7 +15,6 @@ use super::finder::{Finder, Found, ScannedLog};
 use super::log::Log;
 
 /// Reads the retained rows of a snapshot of a log, with the columns that they were stored with.
-#[must_use]
 pub fn read_log(
     log: &Snapshot,
     context: &ConnectorContext,

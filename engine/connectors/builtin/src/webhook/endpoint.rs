@@ -85,7 +85,7 @@ impl Endpoint {
                 let error = error.without_url();
                 let causes =
                     std::iter::successors(Some(&error as &dyn std::error::Error), |it| it.source());
-                let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+                let cause = causes.last().map_or_default(ToString::to_string);
                 return Outcome::Retry(format!("cannot post to {host}: {cause}"), None);
             }
         };

@@ -126,9 +126,9 @@ impl KeyspaceConnection {
         let (kind, texts) = texts.split_first()?;
         let body = match &**kind {
             "none" => return None,
-            "hash" if self.has_hashes => {
-                object(texts.chunks_exact(2).map(|field| (quoted(&field[0]), quoted(&field[1]))))
-            }
+            "hash" if self.has_hashes => object(
+                texts.as_chunks().0.iter().map(|[name, value]| (quoted(name), quoted(value))),
+            ),
             "string" if !self.has_hashes => texts.concat(),
             kind => format!("a value of the type {kind}"),
         };

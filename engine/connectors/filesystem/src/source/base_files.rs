@@ -112,7 +112,7 @@ impl SplitReader for BaseReader {
     }
 
     fn take_details(&mut self) -> RowDetails {
-        self.files.front_mut().map(FileReader::take_details).unwrap_or_default()
+        self.files.front_mut().map_or_default(FileReader::take_details)
     }
 
     fn position(&self) -> String {

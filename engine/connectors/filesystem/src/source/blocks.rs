@@ -54,7 +54,7 @@ impl WholeRecords {
     /// block, and the last record counts as complete.
     fn push(&mut self, block: Option<&Bytes>) -> Option<Bytes> {
         let begun = self.begun.len();
-        self.begun.extend_from_slice(block.map(|block| &block[..]).unwrap_or_default());
+        self.begun.extend_from_slice(block.map_or_default(|block| &block[..]));
         let end = match block.map(|block| self.ends.push(block)) {
             Some(Some(end)) => begun + end,
             Some(None) if self.begun.len() <= RECORD_BYTES_MAX => return None,

@@ -229,7 +229,7 @@ impl SplitReader for SequenceReader {
     }
 
     fn take_details(&mut self) -> RowDetails {
-        self.current.as_mut().map(|(_, reader)| reader.take_details()).unwrap_or_default()
+        self.current.as_mut().map_or_default(|(_, reader)| reader.take_details())
     }
 
     fn take_notes(&mut self) -> InputNotes {

@@ -98,7 +98,7 @@ async fn send(url: &Url, request: RequestBuilder) -> Result<Answer> {
     let (status, body) = exchange.await.map_err(|error: reqwest::Error| {
         let causes =
             std::iter::successors(Some(&error as &dyn std::error::Error), |it| it.source());
-        let cause = causes.last().map(ToString::to_string).unwrap_or_default();
+        let cause = causes.last().map_or_default(ToString::to_string);
         Error::External { message: format!("no answer from {url}: {cause}"), is_transient: true }
     })?;
     Ok(Answer { status, url: url.clone(), body: serde_json::from_slice(&body).unwrap_or_default() })

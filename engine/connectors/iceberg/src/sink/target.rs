@@ -138,9 +138,7 @@ impl Target {
     pub(super) async fn changed_columns(&self, table: &Metadata) -> Result<Vec<String>> {
         let binding =
             self.kept.binding().await?.filter(|binding| binding.table_uuid == table.table_uuid);
-        Ok(binding
-            .map(|binding| differences(&binding.columns, &table.schema().fields))
-            .unwrap_or_default())
+        Ok(binding.map_or_default(|binding| differences(&binding.columns, &table.schema().fields)))
     }
 
     /// Binds the columns that are not bound yet, and returns the updates that the table needs for them.

@@ -217,7 +217,7 @@ impl SplitReader for ScanReader {
     }
 
     fn take_notes(&mut self) -> InputNotes {
-        self.current.as_mut().map(FileRows::take_notes).unwrap_or_default()
+        self.current.as_mut().map_or_default(FileRows::take_notes)
     }
 
     fn position(&self) -> String {

@@ -90,9 +90,9 @@ async fn deletes_and_a_filter_apply_together_across_row_groups() {
     let left = rows.iter().filter(|(id, n)| !is_deleted(*id) && *n < Some(200_000));
     let mut expected: Vec<_> = left.map(|(id, n)| format!("{id}|{}", n.unwrap())).collect();
     expected.sort();
-    assert!(
-        lake.scan(&filtered(&lake, "n", Operator::Lt, 200_000_i64.into())).await.unwrap()
-            == expected
+    assert_eq!(
+        lake.scan(&filtered(&lake, "n", Operator::Lt, 200_000_i64.into())).await.unwrap(),
+        expected
     );
     let count = SourceSpec { schema: schema(""), ..lake.table.source_spec(NAME) };
     assert_eq!(lake.scan(&count).await.unwrap().len(), rows.len() - deletes.len());

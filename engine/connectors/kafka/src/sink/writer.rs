@@ -54,7 +54,7 @@ impl Output {
 
     /// Delivers all records, including the buffered ones.
     async fn drain(&mut self) -> Result<()> {
-        for record in self.buffer.as_mut().map(UpsertBuffer::take).unwrap_or_default() {
+        for record in self.buffer.as_mut().map_or_default(UpsertBuffer::take) {
             self.run.extend_from_slice(&record);
             if self.run.len() >= RUN_BYTES {
                 self.deliver().await?;

@@ -78,7 +78,7 @@ impl RowDecoder {
             });
             fields.collect::<Vec<_>>()
         };
-        let key_fields = table.key.as_ref().map(|key| output(key, true)).unwrap_or_default();
+        let key_fields = table.key.as_ref().map_or_default(|key| output(key, true));
         let mut value_fields = output(&table.value, false);
         let mut contents = Contents::default();
         for (column, field) in columns.iter_mut().zip(schema.fields()) {

@@ -165,7 +165,7 @@ pub(super) fn reset(
         Loss::Truncated(kept) => format!(
             "the log was truncated{}, as after an unclean leader election, so it has lost messages \
              that preceded this offset",
-            kept.map(|kept| format!(" at offset {}", kept.offset)).unwrap_or_default()
+            kept.map_or_default(|kept| format!(" at offset {}", kept.offset))
         ),
         Loss::Recreated => {
             "the topic was deleted and created again, or belongs to another cluster".to_owned()

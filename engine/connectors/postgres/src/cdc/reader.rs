@@ -86,7 +86,7 @@ impl SourceReader for LogReader {
     }
 
     fn position(&self, _split: usize) -> String {
-        self.position.as_ref().map(Position::encode).unwrap_or_default()
+        self.position.as_ref().map_or_default(Position::encode)
     }
 
     fn lag(&self, _split: usize) -> Option<u64> {

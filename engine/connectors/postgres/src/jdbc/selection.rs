@@ -65,7 +65,7 @@ impl Selection {
         context: &ConnectorContext,
     ) -> OptionResult<Arc<Self>> {
         let filter = conjunction_opt(spec.filters.iter().cloned());
-        let needed = filter.as_ref().map(collect_columns).unwrap_or_default();
+        let needed = filter.as_ref().map_or_default(collect_columns);
         let others = spec.table_schema.fields().iter().filter(|field| {
             // If rows can be rejected, any column can reject one.
             (!policy.fails() || needed.iter().any(|it| it.name() == field.name()))

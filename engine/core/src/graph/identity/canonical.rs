@@ -31,7 +31,7 @@ pub(crate) fn expressions(exprs: &[PhysicalExprRef], inputs: &[SchemaRef]) -> St
 }
 
 pub(crate) fn optional(expr: Option<&PhysicalExprRef>, inputs: &[SchemaRef]) -> String {
-    expr.map(|expr| expression(expr, inputs)).unwrap_or_default()
+    expr.map_or_default(|expr| expression(expr, inputs))
 }
 
 fn write_expression(expr: &PhysicalExprRef, inputs: &[SchemaRef], text: &mut String) {
@@ -201,7 +201,7 @@ fn digits(unit: TimeUnit) -> u8 {
 }
 
 fn constant(constant: &ScalarValue) -> String {
-    let written = constant.to_array().map(|array| value(&array, 0)).unwrap_or_default();
+    let written = constant.to_array().map_or_default(|array| value(&array, 0));
     format!("{} {written}", data_type(&constant.data_type()))
 }
 

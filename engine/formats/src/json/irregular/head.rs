@@ -52,7 +52,7 @@ impl JsonHead {
                 }
                 (census.layout(text, detection), census.first_object)
             };
-        let twin_keys = first_object.as_deref().map(twin_keys).unwrap_or_default();
+        let twin_keys = first_object.as_deref().map_or_default(twin_keys);
         Some(Self { layout: detection.layout.unwrap_or(layout), has_array, twin_keys })
     }
 }

@@ -108,7 +108,7 @@ impl FileRows {
     }
 
     pub(super) fn ignored_keys(&self) -> Vec<String> {
-        self.ignored.as_ref().map(IgnoredKeys::paths).unwrap_or_default()
+        self.ignored.as_ref().map_or_default(IgnoredKeys::paths)
     }
 
     /// Returns for each object of a posted file whether it has the key of a column.
@@ -182,8 +182,7 @@ impl FileRows {
         place: &dyn Fn(usize) -> String,
     ) -> Deviations {
         let suspects = seen.map(|seen| seen.suspects.as_slice());
-        let found =
-            self.inferred.as_ref().map(|it| it.compare(objects, suspects)).unwrap_or_default();
+        let found = self.inferred.as_ref().map_or_default(|it| it.compare(objects, suspects));
         if let Some((object, key)) = &found.unknown_key {
             self.remarks.notes.add_unsampled(&place(*object), key);
         }

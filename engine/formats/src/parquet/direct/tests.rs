@@ -179,7 +179,7 @@ async fn check_scan(rows: &RecordBatch, file: Bytes, range: Range<usize>, limit:
         assert_eq!(batch.num_rows(), matching(before..row).num_rows());
         batches.push(batch);
     }
-    assert!(concat_batches(&schema, &batches).unwrap() == matching(range));
+    assert_eq!(concat_batches(&schema, &batches).unwrap(), matching(range));
 }
 
 proptest! {

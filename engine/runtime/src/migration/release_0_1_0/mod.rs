@@ -273,7 +273,7 @@ fn all(exprs: &[PhysicalExprRef]) -> String {
 
 #[expect(clippy::ref_option, reason = "every caller has a field of this type")]
 fn optional(expr: &Option<PhysicalExprRef>) -> String {
-    expr.as_ref().map(sql).unwrap_or_default()
+    expr.as_ref().map_or_default(sql)
 }
 
 fn terse(items: impl Iterator<Item = String>) -> String {

@@ -169,7 +169,7 @@ fn call(call: &AggregateCall, sql: Print<'_>) -> String {
         if call.distinct { "DISTINCT " } else { "" },
         list(call.args.iter().map(argument)),
         if order.is_empty() { "" } else { " ORDER BY " },
-        call.filter.as_ref().map(|it| format!(" FILTER (WHERE {})", sql(it))).unwrap_or_default(),
+        call.filter.as_ref().map_or_default(|it| format!(" FILTER (WHERE {})", sql(it))),
     )
 }
 

@@ -239,7 +239,7 @@ impl Slices {
         skipped.extend(failures.skipped.into_iter().filter_map(|group| {
             Some((group.row.columns()[..grouping.num_keys()].to_vec(), group.error?))
         }));
-        Ok(results.map(|(_, results)| results).unwrap_or_default())
+        Ok(results.map_or_default(|(_, results)| results))
     }
 
     /// Removes a slice and returns it as one sealed part.

@@ -209,7 +209,7 @@ impl Operator for UpdatingWindowAggregate {
     }
 
     fn counts(&self) -> Counts {
-        let of_assignment = self.assign.as_ref().map(WindowAssign::counts).unwrap_or_default();
+        let of_assignment = self.assign.as_ref().map_or_default(WindowAssign::counts);
         Counts { late_rows: self.status.late_rows, ..of_assignment }
     }
 }

@@ -174,7 +174,7 @@ fn hash(steps: &[Step]) -> u64 {
 
 /// Returns the start of the last step, the number of steps and their hash.
 fn describe(steps: &[Step]) -> String {
-    let last = steps.last().map(|step| step.expr.to_string()).unwrap_or_default();
+    let last = steps.last().map_or_default(|step| step.expr.to_string());
     let shown: String = last.chars().take(SHOWN_CHARACTERS).collect();
     format!("{shown} … {} steps, {:016x}", steps.len(), hash(steps))
 }

@@ -379,7 +379,7 @@ fn named(names: Vec<Ident>, hints: &[SqlExpr]) -> TableFactor {
 }
 
 fn resolve(schema: &DFSchema, names: &[Ident]) -> Result<Column> {
-    let wanted = names.last().map(|name| name.value.as_str()).unwrap_or_default();
+    let wanted = names.last().map_or_default(|name| name.value.as_str());
     let table = names.iter().nth_back(1).map(|name| name.value.as_str());
     // The alias of a single table is applied above the window.
     let is_foreign = |column: &Column| column.relation.as_ref().map(TableReference::table) != table;

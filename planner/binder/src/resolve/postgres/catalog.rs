@@ -99,7 +99,7 @@ impl Resolver<'_> {
             *function = own;
         }
         // Stored text must parse as a call again.
-        let quote = Some('`').filter(|_| BARE_FUNCTIONS.contains(&name));
+        let quote = BARE_FUNCTIONS.contains(&name).then_some('`');
         function.name = Ident { quote_style: quote, ..Ident::with_span(span, name) }.into();
         if let Err(refused) = self.context.session.client.snapshot(name, span)
             && self.kept_zone(function, name).is_none()

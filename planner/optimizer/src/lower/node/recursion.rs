@@ -113,7 +113,7 @@ impl Lowering<'_> {
             node.ports.iter().map(|port| Arc::clone(self.flow.schema(port.from[0]))).collect();
         let operator =
             OperatorNode { id: OperatorId(0), spec, inputs, output: Arc::clone(&node.schema) };
-        let joined = node.ports.get(1 - port).map(|other| other.from.clone()).unwrap_or_default();
+        let joined = node.ports.get(1 - port).map_or_default(|other| other.from.clone());
         let mut steps = self.steps_up_to(previous)?;
         steps.push((RecursionStep { node: operator, port }, joined));
         Ok(steps)

@@ -39,7 +39,7 @@ fn settings() -> Vec<String> {
 
 fn aliases() -> Vec<String> {
     let rows = ALIASES.iter().map(|(alias, key, ignored)| {
-        let note = ignored.map(|value| format!("; `'{value}'` has no effect")).unwrap_or_default();
+        let note = ignored.map_or_default(|value| format!("; `'{value}'` has no effect"));
         format!("| `{alias}` | `{key}`{note} |")
     });
     rows.collect()

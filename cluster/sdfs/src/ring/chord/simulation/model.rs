@@ -130,7 +130,7 @@ fn running(state: &State) -> Set {
 /// Returns whether the running hosts form a connected graph through their routing tables.
 fn is_whole(state: &State) -> bool {
     let running = running(state);
-    let mut reached = running & running.wrapping_neg();
+    let mut reached = running.isolate_lowest_one();
     for _ in 0..HOSTS {
         for host in members(running) {
             let known = state[host] & running;

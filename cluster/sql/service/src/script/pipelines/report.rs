@@ -95,6 +95,6 @@ impl Pipelines {
 }
 
 fn described(Warning { message, count, at_ms }: &Warning) -> (TimestampMs, String) {
-    let count = count.map(|count| format!(" ({count} so far)")).unwrap_or_default();
+    let count = count.map_or_default(|count| format!(" ({count} so far)"));
     (*at_ms, format!("{message}{count}"))
 }

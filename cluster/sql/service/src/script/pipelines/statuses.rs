@@ -81,7 +81,7 @@ impl Statuses {
     pub(in crate::script) async fn get(&self, object: u64) -> Status {
         // The task that maintains the files reports the error.
         let _ = self.load().await;
-        lock(&self.entries).get(&object).map(|entry| entry.status.clone()).unwrap_or_default()
+        lock(&self.entries).get(&object).map_or_default(|entry| entry.status.clone())
     }
 
     /// Changes the status of an object. Its file follows in the background.

@@ -126,7 +126,7 @@ impl ScriptRun {
 
 /// Returns whether a materialized view depends on one of the tables with these URLs.
 fn follows(view: &TableDefinition, tables: &BTreeSet<String>, catalog: &Catalog) -> bool {
-    let inputs = view.materialization().map(|record| record.followed).unwrap_or_default();
+    let inputs = view.materialization().map_or_default(|record| record.followed);
     inputs.iter().filter_map(|name| catalog.exact_table(name)).any(|input| {
         input.options.get("path").is_some_and(|url| tables.contains(url))
             || follows(input, tables, catalog)

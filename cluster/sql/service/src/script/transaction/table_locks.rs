@@ -119,8 +119,7 @@ fn dropped_tables(planned: &Planned) -> Vec<(String, String)> {
             .filter_map(|table| Some((table.name.clone(), table.options.get("path")?.clone())))
             .collect()
     };
-    let mut tables =
-        planned.shared_catalog().map(|shared| directories(&shared.catalog)).unwrap_or_default();
+    let mut tables = planned.shared_catalog().map_or_default(|shared| directories(&shared.catalog));
     let kept = directories(planned.catalog());
     tables.retain(|(_, url)| kept.iter().all(|(_, other)| other != url));
     tables

@@ -34,8 +34,7 @@ impl Pipelines {
         record: &Materialization,
         timeline: &Timeline,
     ) -> Vec<IndexId> {
-        let joins =
-            self.views.graph_of(record).map(|graph| graph.delta_joins()).unwrap_or_default();
+        let joins = self.views.graph_of(record).map_or_default(|graph| graph.delta_joins());
         let current = |(planned, columns): (Arc<Definition>, Vec<usize>)| {
             let relation = timeline.current(planned.url())?;
             let index = relation.index_on(&planned.schema, &columns)?;

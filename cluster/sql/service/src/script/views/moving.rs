@@ -71,7 +71,7 @@ impl Pipelines {
             let url = table.options.get("path").filter(|_| table.is_materialized_view())?;
             // A build that will be replaced does not move, and its readers wait for the next one.
             let build = self.views.newest(&table.materialization()?);
-            let state = build.map(|build| build.state()).unwrap_or_default();
+            let state = build.map_or_default(|build| build.state());
             (!timeline.is_view(url) && state != State::Complete).then_some(state)
         };
         if !catalog.tables().any(|table| outside(table).is_some()) {

@@ -44,7 +44,7 @@ impl Origins {
         }
         let stored =
             request.variables.get(VARIABLE).and_then(|it| FORMAT.decode(it.as_bytes()).ok());
-        stored.map(|it: Stored| it.offsets).unwrap_or_default()
+        stored.map_or_default(|it: Stored| it.offsets)
     }
 
     pub(super) fn record_in(&self, request: &mut ExecuteRequest) {
@@ -254,7 +254,7 @@ impl Pipelines {
                     compared = build;
                 }
             }
-            let recorded = submission.map(|it| Origins::of(&it.request)).unwrap_or_default();
+            let recorded = submission.map_or_default(|it| Origins::of(&it.request));
             let later = self.origins(view, record, catalog).await?;
             Ok(recorded
                 .missed_by(&later.named_as_in(&recorded, |it| view.input_name_in(compared, it))))

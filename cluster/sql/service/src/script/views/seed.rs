@@ -265,7 +265,7 @@ impl Pipelines {
                 |manifest| restore::with_stored_ids(&graph, &manifest),
             )
         };
-        let at = held.as_ref().map(|held| held.checkpoint.at).unwrap_or_default();
+        let at = held.as_ref().map_or_default(|held| held.checkpoint.at);
         let mut sources = graph.stages.iter().filter_map(|stage| stage.source.as_ref());
         let is_idle = sources.all(|source| ManagedScan::follows_timeline(&source.options))
             && !timeline.has_changed(relation.url(), at);
@@ -389,7 +389,7 @@ pub(super) fn seed_directory(build: &str) -> Path {
 /// filters at other places.
 fn choices_for(original: &Original, keeps_state: bool) -> Vec<PlanChoices> {
     let checkpoint = original.checkpoint.as_ref();
-    let mut own = checkpoint.map(|manifest| manifest.choices.clone()).unwrap_or_default();
+    let mut own = checkpoint.map_or_default(|manifest| manifest.choices.clone());
     let mut operators = original.graph.stages.iter().flat_map(|stage| &stage.chain);
     if !operators.any(|node| matches!(node.spec, OperatorSpec::ChangelogJoin(_))) {
         // There is no state of a join to inherit.
@@ -453,7 +453,7 @@ fn candidate(
     let predecessor = Predecessor {
         graph: &original.graph,
         checkpoint: original.checkpoint.as_ref(),
-        errors: original.held.as_ref().map(|held| held.errors).unwrap_or_default(),
+        errors: original.held.as_ref().map_or_default(|held| held.errors),
         is_same_table: &is_same_table,
     };
     let inheritance = Inheritance::new(predecessor, &graph, keeps_state)?;

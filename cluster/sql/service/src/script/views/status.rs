@@ -391,7 +391,7 @@ impl Pipelines {
     pub(super) async fn refreshed_ms(&self, record: &Materialization) -> Option<TimestampMs> {
         let name = record.build_name(record.served?);
         let (build, url, now) = (self.views.build(&name), url_of(&name), self.node.clock.now_ms());
-        let freshness = build.as_ref().map(|build| build.freshness()).unwrap_or_default();
+        let freshness = build.as_ref().map_or_default(|build| build.freshness());
         let timeline = self.runner.timeline().open().await.ok();
         let timeline = timeline.filter(|timeline| timeline.is_view(&url));
         if let Some(as_of_ms) = freshness.as_of_ms {

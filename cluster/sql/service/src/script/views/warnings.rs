@@ -119,7 +119,7 @@ impl Reads {
             }
             Self::InputsOf(view) => {
                 let record = catalog.exact_table(&view).and_then(|it| it.materialization());
-                record.map(|it| it.followed).unwrap_or_default()
+                record.map_or_default(|it| it.followed)
             }
         }
     }

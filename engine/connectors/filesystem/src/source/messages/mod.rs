@@ -106,7 +106,7 @@ impl MessageRows {
 
     /// Returns the warnings about the messages that were decoded since the last call.
     pub(super) fn take_notes(&mut self) -> InputNotes {
-        self.decoder.as_mut().map(|decoder| decoder.take_notes()).unwrap_or_default()
+        self.decoder.as_mut().map_or_default(|decoder| decoder.take_notes())
     }
 
     /// Returns an estimate of the memory in use, in bytes.

@@ -97,7 +97,7 @@ async fn pieces_of_parquet_are_whole_row_groups() {
     let rows: Vec<_> = pieces(&source, 1).await.unwrap().iter().map(|(_, it)| it.len()).collect();
     assert_eq!(rows, [80_000, 80_000, 40_000]);
     let expected: Vec<_> = (0..200_000).map(|n| n.to_string()).collect();
-    assert!(read_with_restores(&source, 1).await.unwrap() == expected);
+    assert_eq!(read_with_restores(&source, 1).await.unwrap(), expected);
 }
 
 #[tokio::test]

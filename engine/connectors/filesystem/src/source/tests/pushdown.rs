@@ -158,8 +158,8 @@ async fn large_files_resume_where_they_were() {
     let chosen = source(&files, COLUMNS, "n INT", &predicate);
     let expected: Vec<_> = (12_346..100_000).filter(|n| *n != 60_000).collect();
     let expected: Vec<_> = expected.iter().map(i32::to_string).collect();
-    assert!(read(&chosen).await.unwrap() == expected);
-    assert!(read_with_restores(&chosen).await == expected);
+    assert_eq!(read(&chosen).await.unwrap(), expected);
+    assert_eq!(read_with_restores(&chosen).await, expected);
 }
 
 #[tokio::test]

@@ -110,7 +110,7 @@ impl Translation {
             let error = OptionError::new(OptionSubject::UnknownKey(key), message);
             return Err(error.with_suggestion(similar.as_deref()));
         }
-        let hint = similar.map(|key| format!("; did you mean '{key}'?")).unwrap_or_default();
+        let hint = similar.map_or_default(|key| format!("; did you mean '{key}'?"));
         self.ignore(name, &format!("the Kafka client does not know it{hint}"));
         Ok(())
     }

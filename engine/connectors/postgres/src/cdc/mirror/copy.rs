@@ -83,7 +83,7 @@ fn statement(
         // order and compared by another.
         KeyRange::After(after, limit) => format!(
             "{} ORDER BY {} USING < LIMIT {limit}",
-            after.as_ref().map(|_| compare(">")).unwrap_or_default(),
+            after.as_ref().map_or_default(|_| compare(">")),
             names.join(" USING <, ")
         ),
     };

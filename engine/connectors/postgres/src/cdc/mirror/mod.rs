@@ -284,9 +284,7 @@ impl Upstream for Mirror {
         later: &Subscription,
     ) -> BTreeMap<String, String> {
         let states = State::decode(&earlier.state).ok().zip(State::decode(&later.state).ok());
-        states
-            .map(|(earlier, later)| alterations::former_names(&earlier, &later))
-            .unwrap_or_default()
+        states.map_or_default(|(earlier, later)| alterations::former_names(&earlier, &later))
     }
 
     async fn unsubscribe(&self, name: &RemoteName) -> Result<()> {

@@ -19,7 +19,7 @@ fn decoded(text: &str) -> String {
 /// Returns the warnings about the parameters of a valid URL.
 pub(super) fn warnings(values: &Values) -> Vec<String> {
     let text = values.get(URL.key).and_then(|url| url.split_once('?')).unwrap_or_default().1;
-    Parameters::parse(text).map(|parameters| parameters.warnings).unwrap_or_default()
+    Parameters::parse(text).map_or_default(|parameters| parameters.warnings)
 }
 
 /// Returns the database of a table, and its default schema. An option overrides a parameter.

@@ -165,7 +165,7 @@ impl OverAggregate {
             let earlier = (Bound::Unbounded, Bound::Included(groups.order_of(change.place)));
             let found = segments.range::<[u8], _>(earlier).next_back();
             let (start, carry) =
-                found.map(|(start, carry)| (start.clone(), carry.clone())).unwrap_or_default();
+                found.map_or_default(|(start, carry)| (start.clone(), carry.clone()));
             (start, [carry.clone(), carry])
         };
         while let Some((start, [mut old, mut new])) =

@@ -157,7 +157,7 @@ fn segments_of_a_large_group_give_the_results_of_the_whole() {
     // Rows have peers and copies, the first have no values, and a range of them disappears.
     let order = |nth: usize| nth * 7919 % 401;
     let line = |sign: char, nth: usize| {
-        let value = Some(nth as i64 * 31 % 13 - order(nth) as i64 / 9).filter(|_| order(nth) > 90);
+        let value = (order(nth) > 90).then_some(nth as i64 * 31 % 13 - order(nth) as i64 / 9);
         format!("{sign} a {} {}", order(nth), cell(value))
     };
     let leaves = |nth: &usize| nth.is_multiple_of(7) || (150..280).contains(&order(*nth));

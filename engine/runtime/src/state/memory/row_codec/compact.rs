@@ -144,7 +144,7 @@ impl CompactRows {
 #[inline]
 fn put_number(value: i64, bytes: &mut Vec<u8>) {
     let sign = value >> 63;
-    let length = (u64::BITS - (value ^ sign).leading_zeros()).div_ceil(8);
+    let length = (value ^ sign).cast_unsigned().bit_width().div_ceil(8);
     let mut encoded = [(0x80 + length as u8) ^ sign as u8; 9];
     encoded[1..].copy_from_slice(&value.unbounded_shl(64 - 8 * length).to_be_bytes());
     // A copy of fixed size needs no call.
