@@ -14,7 +14,7 @@ from urllib.parse import quote, urlencode
 
 from host import CACHE, TIMEOUT_SECONDS, conda_program, free_ports, locked, wait_until
 
-VERSION = "3.35.0"
+VERSION = "3.38.0"
 ACCOUNT = "test"
 KEY = base64.b64encode(b"not-a-real-secret").decode()
 
@@ -30,7 +30,7 @@ def sas(permissions: str = "rwdlac", expiry: str = "2100-01-01T00:00:00Z") -> st
 
 def installed() -> tuple[Path, dict[str, str]]:
     """Returns the server's program, which npm installs the first time, and its environment."""
-    npm = Path(shutil.which("npm") or conda_program("npm", "nodejs-22", ["nodejs=22"]))
+    npm = Path(shutil.which("npm") or conda_program("npm", "nodejs-26", ["nodejs=26"]))
     environment = {**os.environ, "PATH": f"{npm.parent}{os.pathsep}{os.environ['PATH']}"}
     prefix = CACHE / f"azurite-{VERSION}"
     program = prefix / "node_modules/.bin/azurite-blob"

@@ -1,4 +1,4 @@
-// Runs the unit tests. They are bundled first, because Node.js 20 cannot import TypeScript.
+// Runs the unit tests. They are bundled first, because the sources use JSX and omit file extensions.
 
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readdirSync, rmSync } from "node:fs";
