@@ -34,17 +34,17 @@ class Query:
     select: str
 
     @classmethod
-    def parse(cls, name: str, script: str) -> "Query":
+    def parse(cls, name: str, script: str) -> Query:
         """Splits a script that ends with its only INSERT."""
         definitions, sink, select = re.split(r"INSERT INTO (\w+)", script)
         return cls(name, definitions, sink, select.strip().removesuffix(";"))
 
     @classmethod
-    def nexmark(cls, name: str) -> "Query":
+    def nexmark(cls, name: str) -> Query:
         """Returns a query without the definitions of its input."""
         return cls.parse(name, example(name))
 
-    def with_sink(self, options: str) -> "Query":
+    def with_sink(self, options: str) -> Query:
         """Returns the query with other options in place of the blackhole connector."""
         return replace(self, definitions=self.definitions.replace(BLACKHOLE, options))
 

@@ -89,7 +89,7 @@ class Results:
         return f"{input_size}, {self.hardware}, {peers}"
 
     @staticmethod
-    def load(path: Path) -> "Results":
+    def load(path: Path) -> Results:
         results: Results = json.loads(path.read_text(), object_hook=from_json)
         return results
 

@@ -86,6 +86,6 @@ def difference(ours: Sequence[Row], theirs: Sequence[Row]) -> str:
         return [(value is not None, value) for value in row]
 
     for our, their in zip(*(sorted(it, key=nulls_first) for it in (ours, theirs)), strict=True):
-        if len(our) != len(their) or not all(map(is_equal, our, their)):
+        if len(our) != len(their) or not all(map(is_equal, our, their, strict=True)):
             return f"({', '.join(map(str, our))}), but DuckDB has ({', '.join(map(str, their))})"
     return ""

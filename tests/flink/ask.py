@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Asks Flink for the values of the expressions in expressions/, and stores them in answers/.
 
-It needs a JDK 17 and pip, with which it downloads Flink's jars once. Only expressions without a
+It needs a JDK 25 and pip, with which it downloads Flink's jars once. Only expressions without a
 stored answer are asked, unless --all is given. README.md describes the files.
 """
 

@@ -28,7 +28,7 @@ class Api:
             self.session.auth = login
 
     @staticmethod
-    def of(rainstorm: Rainstorm, master: str = "m1") -> "Api":
+    def of(rainstorm: Rainstorm, master: str = "m1") -> Api:
         """Returns a client of the address that a master has printed last."""
         url = re.findall(r"console: (https?://[\w.:]+)", rainstorm.log(master))[-1]
         return Api(url, schema=rainstorm.schema)

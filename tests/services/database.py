@@ -35,7 +35,7 @@ class Database:
         self.start()
 
     @classmethod
-    def with_drawn_workers(cls, rainstorm: Rainstorm, seed: int) -> "Database":
+    def with_drawn_workers(cls, rainstorm: Rainstorm, seed: int) -> Database:
         return cls(rainstorm, workers=random.Random(seed).randint(1, 4))
 
     def start(self) -> None:

@@ -9,8 +9,8 @@ from pathlib import Path
 from broker import maven_jars
 from host import HERE, cached, conda_program
 
-JDBC_VERSION, NODE_POSTGRES_VERSION, PGX_VERSION = "42.7.8", "8.16.3", "5.13.0"
-PG_CURSOR_VERSION = "2.15.3"
+JDBC_VERSION, NODE_POSTGRES_VERSION, PGX_VERSION = "42.7.15", "8.23.1", "5.13.0"
+PG_CURSOR_VERSION = "2.22.1"
 
 
 def environment_with(program: str, package: str) -> dict[str, str]:

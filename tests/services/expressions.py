@@ -16,7 +16,7 @@ class Expression:
     sql: str
     # The SQL with `$kind` for each operand. Constants and operators are filled in.
     form: str
-    operands: tuple["Expression", ...] = ()
+    operands: tuple[Expression, ...] = ()
 
 
 def splitmix64(state: int) -> Callable[[int], int]:

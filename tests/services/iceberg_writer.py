@@ -16,7 +16,7 @@ def commits(table: Table, command: str, **arguments: object) -> bool:
     """Returns whether a command of Java has won against the other writers."""
     try:
         table.java(command, **arguments)
-    except (ConflictError, FileNotFoundError):
+    except ConflictError, FileNotFoundError:
         return False
     return True
 

@@ -116,7 +116,7 @@ def places_of_numeric(difference: Difference) -> bool:
         one, other = ours[0], theirs[0]
         if one is not None and other is not None and abs(one - other) <= Decimal("1e-16"):
             return True
-    return len(ours) == len(theirs) and all(map(is_close, ours, theirs))
+    return len(ours) == len(theirs) and all(map(is_close, ours, theirs, strict=True))
 
 
 def last_digit_of_float(difference: Difference) -> bool:

@@ -123,7 +123,7 @@ def subscribe(rainstorm: Rainstorm) -> tuple[list[Order], int]:
                 if rows[LAST_ORDER]:
                     return sorted(rows.elements()), interruptions
                 last_id, heard = event_id, time.monotonic()
-        except (requests.RequestException, RuntimeError):
+        except requests.RequestException, RuntimeError:
             if time.monotonic() - heard > TIMEOUT_SECONDS:
                 raise
         interruptions += 1

@@ -6,9 +6,6 @@ SEED repeats an order. A test injects each kind of fault once, unless its variab
 import os
 import random
 from collections.abc import Sequence
-from typing import TypeVar
-
-Fault = TypeVar("Fault")
 
 # `tests/services/run` sets it, so that all processes of a run have the same seed.
 SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
@@ -19,7 +16,7 @@ def fault_count(variable: str) -> int | None:
     return int(os.environ[variable]) if variable in os.environ else None
 
 
-def schedule(
+def schedule[Fault](
     generator: random.Random,
     kinds: Sequence[Fault],
     count: int | None,

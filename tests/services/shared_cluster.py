@@ -32,7 +32,7 @@ class SharedCluster:
             raise
 
     @contextmanager
-    def tenant(self, directory: Path) -> Iterator["Tenant"]:
+    def tenant(self, directory: Path) -> Iterator[Tenant]:
         """Yields a client with a new schema. A cluster that cannot be emptied is replaced."""
         self.database = self.database or self.start()
         tenant = Tenant(self.database, directory)

@@ -127,7 +127,7 @@ class Answer:
     error: str | None = None
 
     @staticmethod
-    def of(result: pq.abc.PGresult) -> "Answer":
+    def of(result: pq.abc.PGresult) -> Answer:
         if result.status == pq.ExecStatus.FATAL_ERROR:
             return Answer(error=result.error_message.decode().splitlines()[0])
         columns = range(result.nfields)

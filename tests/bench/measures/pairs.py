@@ -44,7 +44,7 @@ def in_turns(
     first, second = (median(it.seconds for it in side) for side in runs)
     rates = f"{rows / first:,.0f} and {rows / second:,.0f} per second"
     details = rates if as_rates else f"{first:.2f} and {second:.2f} s"
-    return Figure(case, rows, list(map(ratio, *runs)), details)
+    return Figure(case, rows, list(map(ratio, *runs, strict=True)), details)
 
 
 def mean_of(case: str, rows: int, figures: Sequence[Figure]) -> Figure:

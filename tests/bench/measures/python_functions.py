@@ -12,7 +12,7 @@ from typing import Any
 import pyarrow as pa
 import pyarrow.parquet
 from ask import FLINK_VERSION
-from host import CACHE, locked
+from host import CACHE, conda_program, locked
 
 from ..engines.rainstorm import Runner
 from ..process import Usage, timed
@@ -58,8 +58,10 @@ def install_pyflink() -> Path:
     """Returns an interpreter that has PyFlink."""
     environment = CACHE / f"pyflink-{FLINK_VERSION}"
     python = environment / "bin" / "python"
+    # PyFlink has no build for a later Python.
+    base = conda_program("python", "python-3.12", ["python=3.12"])
     with locked(environment):
-        subprocess.run([sys.executable, "-m", "venv", environment], check=True)
+        subprocess.run([base, "-m", "venv", environment], check=True)
         pip = [str(python), "-m", "pip", "install", "--quiet", "--disable-pip-version-check"]
         subprocess.run([*pip, f"apache-flink=={FLINK_VERSION}"], check=True)
     return python

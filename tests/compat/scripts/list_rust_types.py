@@ -28,7 +28,7 @@ class Item(NamedTuple):
     def has(self, attribute: str) -> bool:
         return attribute in json.dumps(self.data["attrs"])
 
-    def others(self, ids: list[int]) -> list["Item"]:
+    def others(self, ids: list[int]) -> list[Item]:
         return [Item(self.crate, other) for other in ids]
 
 

@@ -8,7 +8,7 @@ Build the binary from the release's commit, then run this script:
     tests/compat/scripts/make_entry.py /tmp/release/target/debug/rainstorm tests/compat/COMMIT
 
 Use a debug build: some jobs must be slow enough to be stopped inside a file. The script needs
-Linux, Python 3.11 and libfaketime. It skips items that exist, so a run that failed can be repeated.
+Linux, Python 3.14 and libfaketime. It skips items that exist, so a run that failed can be repeated.
 """
 
 import argparse

@@ -9,12 +9,10 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from contextlib import closing, contextmanager, suppress
 from dataclasses import dataclass
 from http.client import HTTPConnection, HTTPException, HTTPResponse, HTTPSConnection
-from typing import Any, TypeVar
+from typing import Any
 from urllib.parse import urlsplit
 
 from .errors import RainstormError, UnavailableError, error_of
-
-T = TypeVar("T")
 
 
 @dataclass(frozen=True)
@@ -80,7 +78,7 @@ def refusal(response: HTTPResponse) -> RainstormError:
     """Reads the error of a response, which may come from a proxy."""
     try:
         return error_of(json.load(response)["error"])
-    except (ValueError, KeyError, TypeError):
+    except ValueError, KeyError, TypeError:
         is_transient = response.status in (408, 429) or response.status >= 500
         kind = UnavailableError if is_transient else RainstormError
         return kind("bad_response", f"the server answered with the status {response.status}")
@@ -133,7 +131,7 @@ class Masters:
         """Returns whether the time for retries is over and every master has been tried."""
         return failures >= len(self.urls) and time.monotonic() - since >= self.retry_seconds
 
-    def retry(self, attempt: Callable[[], T]) -> T:
+    def retry[T](self, attempt: Callable[[], T]) -> T:
         """Repeats an attempt while it raises `UnavailableError`."""
         since = time.monotonic()
         failures = 0

@@ -38,7 +38,7 @@ class Author(Base):
     created_at: Mapped[datetime] = mapped_column(
         sa.DateTime(timezone=True), server_default=sa.func.now()
     )
-    posts: Mapped[list["Post"]] = relationship(back_populates="author")
+    posts: Mapped[list[Post]] = relationship(back_populates="author")
 
 
 class Tag(Base):

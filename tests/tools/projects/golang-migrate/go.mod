@@ -1,6 +1,6 @@
 module blog
 
-go 1.25
+go 1.27
 
 require (
 	github.com/golang-migrate/migrate/v4 v4.20.1

@@ -65,7 +65,7 @@ class Name:
         schema, dot, identifier = listed.partition(".")
         return cls(schema, identifier) if dot else cls("public", listed)
 
-    def with_suffix(self, suffix: str) -> "Name":
+    def with_suffix(self, suffix: str) -> Name:
         """Returns a related name. A long one is shortened, and stays distinct by a hash."""
         stem = self.identifier
         if len(stem) + len(suffix) > 63:
