@@ -33,7 +33,7 @@ async fn only_named_objects_lose_rows_and_others_are_left_alone() {
     let first = format!("{view} CREATE TABLE t (a INT, b INT);");
     write_project(&cluster, "p", &[("a.sql", &first)]);
     refuses(&cluster, &["apply", "p"], "table 't' exists, and belongs to no project").await;
-    change(&cluster, &first, &["--adopt"], &[("v", "created")]).await;
+    change(&cluster, &first, &["--adopt"], &[("t", "altered"), ("v", "created")]).await;
     refuses(&cluster, &["apply", "p", "--name", "q", "--adopt"], "belongs to project 'p'").await;
     change(
         &cluster,

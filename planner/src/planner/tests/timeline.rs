@@ -34,8 +34,7 @@ pub(super) fn run(session: &mut Session, text: &str) -> Vec<Step> {
             let view = session.catalog.exact_table(&step.name).unwrap();
             let mut record = view.materialization().unwrap();
             (record.build, record.served, record.is_suspended) = (build, Some(build), false);
-            let served = Relation::Table(Arc::new(view.with_materialization(&record)));
-            session.catalog.put_relation(served);
+            session.catalog.put_table(view.with_materialization(&record));
         }
     }
     steps
