@@ -2,6 +2,7 @@
 
 import datetime
 import importlib
+import inspect
 import os
 import re
 import subprocess
@@ -92,6 +93,7 @@ def test_frames_are_posted_and_returned(client):
     for frame in table, pl.from_arrow(table), table.to_pandas(types_mapper=pd.ArrowDtype):
         posted = client.post("t", frame)
         assert posted.rows == 2
+    assert "min_timestamp" in inspect.signature(client.arrow).parameters
     read = client.arrow("SELECT * FROM t ORDER BY id NULLS LAST", min_timestamp=posted.timestamp)
     assert read.to_pylist() == [rows[0]] * 3 + [rows[1]] * 3
     assert pl.from_arrow(read).height == len(read.to_pandas()) == 6

@@ -83,7 +83,7 @@ class Client:
 
     def arrow(
         self, sql: str, parameters: Sequence[object] = (), *, min_timestamp: int | None = None
-    ) -> pyarrow.Table:
+    ) -> "pyarrow.Table":  # noqa: UP037 (inspect.signature would evaluate it)
         """Like `sql`, but returns a `pyarrow.Table`. The result's warnings become Python's."""
         from . import frames
 
