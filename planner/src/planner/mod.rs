@@ -215,6 +215,10 @@ impl Planner {
         let mut run = ScriptPlanner::new(self, Session::default(), "/");
         let mut lost = Vec::new();
         for parsed in parse::parse_script(script)? {
+            if let Some(sequence) = stored::temporary_sequence(&parsed.statement) {
+                run.session.temporary.put_relation(sequence);
+                continue;
+            }
             // Not checked: a view may refer to shared tables, which are not known here.
             let defined = run.define(&parsed.statement, false);
             lost.extend(defined.err().map(|errors| errors.to_string()));
@@ -362,6 +366,8 @@ impl<'a> ScriptPlanner<'a> {
     fn dispatch(&mut self, parsed: &ParsedStatement) -> Result<(), SqlErrors> {
         match &parsed.statement {
             statement if let Some(at) = &parsed.as_of => self.as_of(statement, at, parsed.span),
+            // A script with a copy of a session's temporary objects is a job, and so uses no sequence.
+            statement if stored::temporary_sequence(statement).is_some() => Ok(()),
             Statement::CreateTable(create) if define::is_managed(create) => {
                 self.create_managed(create)
             }

@@ -5,7 +5,7 @@
 
 use rainstorm_binder::context::Session;
 use rainstorm_binder::hidden_options::{QUERY, record_in};
-use rainstorm_catalog::{Namespace, ObjectKind, ObjectRecord, Unreadable};
+use rainstorm_catalog::{Namespace, ObjectKind, ObjectRecord, Relation, Unreadable};
 use rainstorm_core::semantics::SemanticsVersion;
 use rainstorm_functions::Registry;
 use rainstorm_parser::error::SqlErrors;
@@ -46,6 +46,15 @@ pub(super) fn define_object<'a>(
     let object = record.into_relation(name.value.clone(), mode.temporary, comment.clone());
     layer(session, mode.temporary).put_relation(object);
     (Namespace::Relation, &name.value)
+}
+
+/// Returns the temporary sequence whose stored form a statement is.
+pub(crate) fn temporary_sequence(statement: &Statement) -> Option<Relation> {
+    let Statement::CreateTable(create) = statement else { return None };
+    let options = create.options.iter().map(|option| (&option.key, &option.value));
+    let record = create.mode.temporary.then(|| record_in(options).ok())???;
+    matches!(record, ObjectRecord::Sequence(_))
+        .then(|| record.into_relation(create.name.value.clone(), true, create.comment.clone()))
 }
 
 fn create<'a>(

@@ -23,6 +23,7 @@ use self::document::Document;
 pub use self::document::to_document;
 pub(crate) use self::dropped::dropped_table;
 pub use self::dropped::dropped_tables;
+pub(crate) use self::load::temporary_sequence;
 pub use self::pages::{CatalogFiles, StoredCatalog};
 pub use self::script::to_script;
 use rainstorm_catalog::{Attributes, Catalog, Namespace, Relation, TableDefinition, TableKind};
