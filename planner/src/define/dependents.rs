@@ -53,6 +53,9 @@ impl Definer<'_> {
         let shared = Session { temporary: Catalog::default(), ..session.clone() };
         let materialized = object.materialized_views(&session.catalog);
         let depends = |relation: &&Relation| match relation {
+            Relation::View(view) if matches!(object, Dependency::Relation(name) if view.objects().contains(name)) => {
+                true
+            }
             Relation::View(view) => {
                 let recording = shared.recording();
                 // A view that no longer binds has still looked up some names.

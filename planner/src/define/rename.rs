@@ -8,7 +8,7 @@ use rainstorm_catalog::{
     TableDefinition, ViewDefinition, full_name,
 };
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
-use rainstorm_parser::parse::names::{Place, renamed_text};
+use rainstorm_parser::parse::names::{Place, renamed_text, with_object_names};
 use rainstorm_parser::parse::parse_script_in;
 use rainstorm_parser::settings::Settings;
 use rainstorm_parser::syntax::{CreateMode, Statement};
@@ -130,7 +130,13 @@ impl Renaming {
     }
 
     fn view(&self, view: &ViewDefinition) -> Result<ViewDefinition, SqlErrors> {
-        let query_sql = self.text(&view.query_sql, view.is_postgres(), view.temporary)?;
+        let mut query_sql = self.text(&view.query_sql, view.is_postgres(), view.temporary)?;
+        if view.objects().iter().any(|name| self.is_meant(name, false)) {
+            query_sql = with_object_names(&query_sql, &mut |used| {
+                let is_meant = self.is_meant(&used.full_name()?, false);
+                is_meant.then(|| [self.schema.clone(), self.short.clone()])
+            })?;
+        }
         let parsed = parse_script_in(&query_sql, view.is_postgres())?.pop();
         let Some(Statement::Query(query)) = parsed.map(|it| it.statement) else {
             return Err(unsupported(Span::empty(), "its text is not a plain query").into());

@@ -119,7 +119,8 @@ impl ScriptPlanner<'_> {
         qualified: &Qualified,
         plan: impl FnOnce(&mut Self, &ParsedStatement) -> Result<(), SqlErrors>,
     ) -> Result<(), SqlErrors> {
-        let parsed = self.search_path().apply(parsed, qualified)?;
+        let mut parsed = self.search_path().apply(parsed, qualified)?;
+        rainstorm_binder::resolve::bind_objects(&self.session, &mut parsed)?;
         let Some((aside, parsed)) = SetAside::new(&mut self.session, &parsed, qualified)? else {
             return plan(self, &parsed);
         };

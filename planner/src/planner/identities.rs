@@ -1,42 +1,45 @@
-//! Finds the sequences of identity columns, which are not objects of the catalog.
+//! Names, reads and protects the sequences of identity columns, which are not objects of the catalog.
 
 use std::sync::Arc;
 
 use rainstorm_binder::resolve::sequence_name;
 use rainstorm_catalog::{
-    Catalog, Change, Namespace, Sequence, TableDefinition, TableKind, full_name, short_name,
+    Catalog, Change, Namespace, Relation, Sequence, TableDefinition, TableKind, full_name,
+    short_name,
 };
+use rainstorm_parser::error::{SqlError, SqlErrorCode};
 use rainstorm_parser::parse::snippet;
 use rainstorm_parser::syntax::{ParsedStatement, Statement};
 use rainstorm_parser::types::text_sql;
 use sqlparser::ast::{Ident, ObjectNamePart, SetExpr, TableAlias, TableFactor};
+use sqlparser::tokenizer::Span;
 
 use super::ScriptPlanner;
 
 impl ScriptPlanner<'_> {
-    /// Finds the table and the column of the identity whose sequence has a name.
-    pub(super) fn identity_with_sequence(
+    /// Refuses a statement that has dropped or renamed a sequence together with its table, while a view names it.
+    pub(super) fn check_sequences_kept(
         &self,
-        name: &Ident,
-    ) -> Option<(Arc<TableDefinition>, String)> {
-        let (schema, short) = self.session.catalog.split(&name.value);
-        let tables =
-            [&self.session.temporary, &self.session.catalog].into_iter().flat_map(Catalog::tables);
-        tables
-            .filter(|table| table.temporary || self.session.catalog.split(&table.name).0 == schema)
-            .find_map(|table| {
-                let has_name = |column: &&String| {
-                    table
-                        .sequence_of(column)
-                        .is_some_and(|own| own.name.eq_ignore_ascii_case(short))
-                };
-                table
-                    .constraints
-                    .identities
-                    .keys()
-                    .find(has_name)
-                    .map(|column| (Arc::clone(table), column.clone()))
-            })
+        before: &Catalog,
+        span: Span,
+    ) -> Result<(), SqlError> {
+        let catalog = &self.session.catalog;
+        let changes = catalog.changes_since(before).into_iter();
+        let changed = changes.filter_map(|(_, name, _)| before.exact_relation(&name));
+        for name in changed.flat_map(|relation| sequence_names(before, relation)) {
+            let is_user = |user: &&str| matches!(catalog.exact_relation(user), Some(Relation::View(view)) if view.objects().contains(&name));
+            let users = catalog.mentioning(Namespace::Relation, &name);
+            if let Some(view) = users.into_iter().find(is_user)
+                && catalog.exact_relation(&name).is_none()
+                && self.session.identity_with_sequence(&name).is_none()
+            {
+                let message =
+                    format!("cannot drop or rename sequence '{name}': view '{view}' depends on it");
+                let error = SqlError::at(SqlErrorCode::HasDependents, span, message);
+                return Err(error.with_help("drop that view first"));
+            }
+        }
+        Ok(())
     }
 
     /// Numbers the names of the key and of the sequences of each new or moved table, if others have them.
@@ -88,7 +91,7 @@ impl ScriptPlanner<'_> {
         let [ObjectNamePart::Identifier(name)] = &name.0[..] else { return None };
         let found = Ident::new(self.search_path().find(&name.value));
         (query.with.is_none() && self.session.relation(&found.value).is_none()).then_some(())?;
-        self.identity_with_sequence(&found)?;
+        self.session.identity_with_sequence(&found.value)?;
         let sequence = text_sql(&sequence_name(&self.session.catalog, &found.value));
         let state = format!(
             "SELECT pg_sequence_position({sequence}) AS last_value, CAST(0 AS BIGINT) AS log_cnt, \
@@ -112,6 +115,17 @@ impl ScriptPlanner<'_> {
         }
         Some(ParsedStatement { statement: Statement::Query(query), ..parsed.clone() })
     }
+}
+
+/// Returns the full name of a sequence, or those of the sequences of a table's identities.
+fn sequence_names(catalog: &Catalog, relation: &Relation) -> Vec<String> {
+    let Some(table) = relation.table() else {
+        return Vec::from_iter(relation.as_sequence().map(|own| own.name.clone()));
+    };
+    let schema = catalog.split(&table.name).0;
+    let sequences =
+        table.constraints.identities.keys().filter_map(|column| table.sequence_of(column));
+    sequences.map(|own| full_name(schema, &own.name)).collect()
 }
 
 /// Returns the names of a table's key and of the sequences of its identities.

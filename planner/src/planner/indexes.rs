@@ -152,7 +152,7 @@ impl ScriptPlanner<'_> {
         let table = if let Some(mut table) = with_index(short) {
             rename_index(&mut table, short, new);
             table
-        } else if let Some((table, column)) = self.identity_with_sequence(name) {
+        } else if let Some((table, column)) = self.session.identity_with_sequence(&name.value) {
             let (sequence, mut table) = (table.sequence_of(&column), Arc::unwrap_or_clone(table));
             table.declare(&column, |declared| {
                 declared.sequence = sequence.map(|own| Sequence { name: new.to_owned(), ..own });

@@ -352,6 +352,7 @@ impl<'a> ScriptPlanner<'a> {
         if let Some(earlier) = earlier {
             self.follow_dropped(&earlier);
             self.name_parts_apart(&earlier);
+            self.check_sequences_kept(&earlier, parsed.span)?;
         }
         temporary.flatten().inspect(|before| self.forget_inlined(before));
         self.await_rebuilds();

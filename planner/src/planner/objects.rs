@@ -148,7 +148,7 @@ impl ScriptPlanner<'_> {
         if let Some(message) = define::relation_exists(&self.session, name, mode, "")? {
             return Ok(message);
         }
-        if self.identity_with_sequence(name).is_some() {
+        if self.session.identity_with_sequence(&name.value).is_some() {
             let message = format!("sequence '{}' already exists", name.value);
             return if mode.if_not_exists {
                 Ok(message)
@@ -194,7 +194,7 @@ impl ScriptPlanner<'_> {
         clauses: &SequenceClauses,
     ) -> Result<String, SqlErrors> {
         let found = self.object_named(name, "sequence", Relation::as_sequence);
-        let (mut table, column) = match (found, self.identity_with_sequence(name)) {
+        let (mut table, column) = match (found, self.session.identity_with_sequence(&name.value)) {
             (Ok(mut own), _) => {
                 self.configure_sequence(&mut own.sequence, clauses, false, name)?;
                 self.put_sequence(own);
@@ -286,7 +286,11 @@ impl ScriptPlanner<'_> {
             return Err(error.with_help("add the new value, and UPDATE the rows").into());
         }
         to.clone_into(&mut labels[index]);
-        self.set_labels(name, labels).map(|()| format!("type {} altered", name.value))
+        let before = self.session.clone();
+        self.set_labels(name, labels)?;
+        let exact = self.enum_named(name)?.name;
+        self.definer(true).check_views([&before, &self.session], &[&exact], name.span)?;
+        Ok(format!("type {} altered", name.value))
     }
 
     fn drop_object(
@@ -296,7 +300,7 @@ impl ScriptPlanner<'_> {
         cascades: bool,
     ) -> Result<String, SqlErrors> {
         if let Some((table, column)) =
-            self.identity_with_sequence(name).filter(|_| kind == "sequence")
+            self.session.identity_with_sequence(&name.value).filter(|_| kind == "sequence")
         {
             if !(cascades && table.sequence_of(&column).is_some_and(|own| own.is_serial)) {
                 let message = format!(
@@ -318,8 +322,15 @@ impl ScriptPlanner<'_> {
             self.object_named(name, kind, |found| (found.kind().name() == kind).then_some(found))?;
         let exact = object.name().to_owned();
         self.release_from_tables(&object, cascades, name)?;
-        if cascades && !object.is_temporary() {
+        if !object.is_temporary() {
             for view in self.definer(true).dependents(&self.session, Dependency::Relation(&exact)) {
+                if !cascades {
+                    let message = format!(
+                        "cannot drop {kind} '{exact}': view '{}' depends on it",
+                        view.name()
+                    );
+                    return Err(error(SqlErrorCode::HasDependents, name, message));
+                }
                 self.drop_cascading(&view);
             }
         }

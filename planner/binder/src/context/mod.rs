@@ -16,6 +16,7 @@ use rainstorm_functions::Registry;
 use rainstorm_parser::settings::Settings;
 use rainstorm_parser::syntax::ObjectKind;
 
+pub(crate) use self::search_path::created_view;
 pub use self::search_path::{SearchPath, no_schema};
 use crate::privileges::is_visible;
 use crate::system_tables::system_tables;
@@ -59,6 +60,23 @@ impl Session {
     pub fn named_relation(&self, parts: &[String]) -> Option<&Relation> {
         let name = SearchPath::of(self, self.client.user_schema()).full_name(parts);
         self.own_or_stored(&name, parts.len() == 1 || parts[0] == "pg_temp")
+    }
+
+    /// Finds the table and the column of the identity whose sequence has a full name.
+    #[doc(hidden)]
+    pub fn identity_with_sequence(&self, name: &str) -> Option<(Arc<TableDefinition>, String)> {
+        let (schema, short) = self.catalog.split(name);
+        let tables = [&self.temporary, &self.catalog].into_iter().flat_map(Catalog::tables);
+        tables
+            .filter(|table| table.temporary || self.catalog.split(&table.name).0 == schema)
+            .find_map(|table| {
+                let has_name = |column: &&String| {
+                    let sequence = table.sequence_of(column);
+                    sequence.is_some_and(|own| own.name.eq_ignore_ascii_case(short))
+                };
+                let column = table.constraints.identities.keys().find(has_name)?;
+                Some((Arc::clone(table), column.clone()))
+            })
     }
 
     /// Returns a copy in which SQL has another meaning.

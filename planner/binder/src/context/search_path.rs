@@ -154,7 +154,7 @@ impl<'a> SearchPath<'a> {
     }
 }
 
-fn created_view(statement: &mut Statement) -> Option<&mut CreateView> {
+pub(crate) fn created_view(statement: &mut Statement) -> Option<&mut CreateView> {
     match statement {
         Statement::CreateView(view) => Some(view),
         Statement::Materialized(command) => command.definition_mut(),

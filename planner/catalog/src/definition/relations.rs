@@ -1,5 +1,6 @@
 //! The definitions of views and SQL functions, and the kinds of relations.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use arrow::datatypes::DataType;
@@ -12,6 +13,7 @@ use super::{
     EnumDefinition, MaterializedView, SequenceDefinition, Sink, SourceDefinition, TableDefinition,
     TableKind, ViewErrors,
 };
+use crate::syntax::objects::each_object;
 use crate::syntax::pin::Pin;
 
 /// The definition of a view.
@@ -36,6 +38,20 @@ impl ViewDefinition {
     #[doc(hidden)]
     pub fn is_postgres(&self) -> bool {
         self.pin().dialect == Some(Dialect::Postgres)
+    }
+
+    /// Returns the full names of the types and sequences that it is bound to, and of some built-in types. Only
+    /// a view in PostgreSQL's dialect has any.
+    #[doc(hidden)]
+    pub fn objects(&self) -> BTreeSet<String> {
+        let mut names = BTreeSet::new();
+        if self.is_postgres() {
+            each_object(&mut Query::clone(&self.query), &mut |used| {
+                names.extend(used.full_name());
+                None
+            });
+        }
+        names
     }
 
     /// Returns the dialect and the time zone that it was created with.

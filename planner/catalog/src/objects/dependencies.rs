@@ -53,7 +53,11 @@ pub(crate) fn of_relation(relation: &Relation) -> Vec<Mention> {
             let options = TABLE_OPTIONS.iter().filter_map(|key| own.options.get(*key));
             options.chain(own.attributes.declarations.mentioned()).map(table).collect()
         }
-        RelationKind::View(view) => in_syntax(&*view.query),
+        RelationKind::View(view) => {
+            let mut mentions = in_syntax(&*view.query);
+            mentions.extend(view.objects().iter().map(table));
+            mentions
+        }
         RelationKind::MaterializedView(view) => of_view(&view.record),
         RelationKind::Sink(sink) => of_view(&sink.view.record),
         RelationKind::Sequence(own) => {

@@ -2,9 +2,11 @@
 //!
 //! - [`pin`]: the dialect and the time zone that a definition keeps
 //! - [`tables`]: finds the names of tables and views in a query
+//! - [`objects`]: finds the names of types and sequences
 //! - [`print`]: prints an expression so that it parses again
 //! - [`visit`]: traverses a tree
 
+pub mod objects;
 pub mod pin;
 pub mod print;
 pub mod tables;

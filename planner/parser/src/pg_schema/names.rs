@@ -1,5 +1,7 @@
 //! Reads and writes names as PostgreSQL does.
 
+pub use rainstorm_catalog::syntax::objects::parse_name;
+
 /// The words that PostgreSQL quotes in a name.
 pub const KEYWORDS: &str = "all analyse analyze and any array as asc asymmetric authorization between \
     bigint binary bit boolean both case cast char character check coalesce collate collation column \
@@ -24,26 +26,6 @@ pub fn quote(name: &str) -> String {
 /// Returns a list of names.
 pub fn quote_all(names: &[String]) -> String {
     names.iter().map(|name| quote(name)).collect::<Vec<_>>().join(", ")
-}
-
-/// Splits a qualified name. Its parts are folded to lower case, unless they are quoted.
-pub fn parse_name(text: &str) -> Option<Vec<String>> {
-    let (mut parts, mut is_quoted) = (vec![String::new()], false);
-    let mut characters = text.chars().peekable();
-    while let Some(next) = characters.next() {
-        match next {
-            '"' if is_quoted && characters.next_if_eq(&'"').is_some() => {
-                parts.last_mut()?.push('"');
-            }
-            '"' => is_quoted = !is_quoted,
-            _ if is_quoted => parts.last_mut()?.push(next),
-            '.' if parts.last()?.is_empty() => return None,
-            '.' => parts.push(String::new()),
-            _ if next.is_whitespace() => {}
-            _ => parts.last_mut()?.push(next.to_ascii_lowercase()),
-        }
-    }
-    (!is_quoted && !parts.last()?.is_empty()).then_some(parts)
 }
 
 /// Returns an id for something that has none in the catalog. It is above the ids of all that have.

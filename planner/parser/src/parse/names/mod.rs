@@ -13,7 +13,7 @@ mod text;
 
 pub use self::columns::{ColumnEdit, SelectedColumn, edited_text, with_subquery_for};
 pub use self::statements::each_name;
-pub use self::text::{Qualified, qualified_text, renamed_text};
+pub use self::text::{Qualified, qualified_text, renamed_text, with_object_names};
 pub use rainstorm_catalog::syntax::tables::{Place, WINDOW_FUNCTIONS, window_function};
 pub(crate) use rainstorm_catalog::syntax::tables::{
     each_table, is_external, is_own_catalog, joined,

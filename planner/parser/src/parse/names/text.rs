@@ -1,7 +1,9 @@
-//! Changes the names of tables in the text of a query, and keeps the rest as it was written.
+//! Changes the names of tables, types and sequences in the text of a query, and keeps the rest as it was written.
 
 use std::collections::BTreeSet;
 
+use rainstorm_catalog::syntax::objects::{RenameObject, each_object};
+use rainstorm_catalog::text_sql;
 use sqlparser::ast::Ident;
 use sqlparser::keywords::Keyword;
 use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
@@ -9,7 +11,8 @@ use sqlparser::tokenizer::{Location, Span, Token, TokenWithSpan};
 use super::{Place, each_name};
 use crate::error::{SqlErrors, unsupported};
 use crate::parse::{Source, parse_script_in, split};
-use crate::syntax::{PUBLIC, is_public};
+use crate::pg_schema::quote;
+use crate::syntax::{PUBLIC, Statement, is_public};
 
 /// How many tokens may stand between a table and its alias: a hint, or FOR SYSTEM_TIME AS OF.
 const ALIAS_DISTANCE_MAX: usize = 32;
@@ -125,6 +128,26 @@ pub fn qualified_text(
         Some((before, format!("{}.", name_sql(&schema_of(name, *place)?))))
     });
     Ok(text.edited(edits.collect()))
+}
+
+/// Changes the names of types and sequences in a query in PostgreSQL's dialect.
+///
+/// # Errors
+/// If the text cannot be parsed.
+pub fn with_object_names(sql: &str, rename: RenameObject<'_>) -> Result<String, SqlErrors> {
+    let mut edits = Vec::new();
+    for mut parsed in parse_script_in(sql, true)? {
+        let Statement::Query(query) = &mut parsed.statement else { continue };
+        each_object(&mut **query, &mut |used| {
+            let name = rename(used)?.map(|part| quote(&part)).join(".");
+            edits.push((used.span, if used.is_sequence { text_sql(&name) } else { name }));
+            None
+        });
+    }
+    // The parser repeats the operands of some expressions.
+    edits.sort_by_key(|(span, _)| span.start);
+    edits.dedup();
+    Ok(Text { sql, tokens: Vec::new(), tables: Vec::new() }.edited(edits))
 }
 
 /// Gives the tables that satisfy `is_meant` another schema and name. Where the query qualifies
