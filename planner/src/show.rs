@@ -142,9 +142,11 @@ pub(crate) fn describe_table(table: &TableDefinition, frozen: &[bool]) -> Record
         ColumnKind::Computed(expr) => format!("AS {}", expression_sql(expr)),
         ColumnKind::Metadata(metadata) => metadata_sql(metadata),
     };
+    let target = table.sink_target().filter(|_| table.key().is_empty());
+    let key_columns = target.as_ref().map_or(table.key(), |target| &target.key);
     let key = |column: &Column| {
-        let is_key = table.primary_key.contains(&column.name);
-        if is_key { format!("PRI({})", table.primary_key.join(", ")) } else { String::new() }
+        let is_key = key_columns.contains(&column.name);
+        if is_key { format!("PRI({})", key_columns.join(", ")) } else { String::new() }
     };
     let watermark = |column: &Column| match &table.watermark {
         Some((_, expr)) if table.event_time_path()[0] == column.name => expression_sql(expr),

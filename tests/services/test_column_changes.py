@@ -185,6 +185,28 @@ def test_an_added_key_locks_single_rows(rainstorm, view):
         first.execute("INSERT INTO jobs VALUES (2, 1)")
 
 
+def test_views_and_sinks_use_a_key_that_was_added_under_a_view(postgres, rainstorm):
+    postgres.sql("CREATE TABLE early (id int PRIMARY KEY, n int); CREATE TABLE late (LIKE early INCLUDING ALL)")
+    with closing(Mirrored(postgres, rainstorm)) as cluster:
+        cluster.sql("SET 'parallelism.default' = '2'; CREATE TABLE t (id INT, n INT)")
+        cluster.sql("INSERT INTO t SELECT n, n FROM generate_series(1, 20000) AS g (n)")
+        cluster.sql("CREATE MATERIALIZED VIEW total AS SELECT sum(n) FROM t")
+        cluster.sql("ALTER TABLE t ADD PRIMARY KEY (id)")
+        for name in "early", "late":
+            view = f"CREATE MATERIALIZED VIEW {name}_rows AS SELECT * FROM t WHERE n % 3 > 0"
+            cluster.sql(f"{view}; CREATE SINK {name} FROM {name}_rows {postgres.jdbc(name)}")
+            cluster.sql("UPDATE t SET n = n + 1; DELETE FROM t WHERE n % 7 = 0")
+        cluster.sql("UPDATE t SET n = n + 1; FLUSH")
+        expected = cluster.sql("SELECT * FROM t WHERE n % 3 > 0 ORDER BY id")
+        for name in "early", "late":
+            assert cluster.sql(f"SELECT * FROM {name}_rows ORDER BY id") == expected
+            query = f"SELECT * FROM {name} ORDER BY id"
+            wait_until(name, lambda query=query: postgres.sql(query) == expected)
+            for relation in "t", name, f"{name}_rows":
+                assert cluster.sql(f"DESCRIBE {relation}")[0][3] == "PRI(id)"
+        assert "relies on its key (id)" in cluster.error("ALTER TABLE t DROP CONSTRAINT t_pkey")
+
+
 def test_sinks_follow_a_new_name_and_a_wider_type(postgres, rainstorm):
     postgres.sql("""CREATE TABLE direct (id int PRIMARY KEY, n numeric(12, 4));
         CREATE TABLE viewed (LIKE direct INCLUDING ALL)""")

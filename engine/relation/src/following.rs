@@ -34,8 +34,10 @@ pub(super) struct Scan {
     pub(super) columns: SchemaRef,
     /// Whether the first column is the row kind, which then replaces the weights.
     has_kind: bool,
-    /// The key within `columns`, if the two rows of an update must be neighbors.
+    /// The key of the rows, if they have one within `columns`.
     key: Option<Vec<usize>>,
+    /// Whether the two rows of an update must be neighbors.
+    has_versions: bool,
     has_filters: bool,
     pub(super) context: ConnectorContext,
 }
@@ -75,11 +77,17 @@ impl Scan {
         let columns = Arc::new(Schema::new(stored.cloned().collect::<Vec<_>>()));
         // Only these scans can be the table of a temporal join, to which a lone retraction is a deletion.
         let has_versions = has_lines || spec.watermark.is_some() || spec.request().feeds_lookups;
-        let key = relation.key_names().into_iter().map(|name| columns.index_of(name).ok());
-        let key = key.collect::<Option<Vec<_>>>().filter(|key| has_versions && !key.is_empty());
-        let (schema, has_filters) = (Arc::clone(&spec.schema), !spec.filters.is_empty());
-        let context = context.clone();
-        Self { relation, following, schema, columns, has_kind, key, has_filters, context }
+        Self {
+            key: key_within(&columns, spec, &relation),
+            schema: Arc::clone(&spec.schema),
+            has_filters: !spec.filters.is_empty(),
+            context: context.clone(),
+            relation,
+            following,
+            columns,
+            has_kind,
+            has_versions,
+        }
     }
 
     /// Returns the link to the leader.
@@ -135,10 +143,7 @@ impl Scan {
     /// Begins to read a share of the changes in a reply. Both rows of an update belong to the same share if
     /// the scan has the relation's key.
     pub(super) fn begin_share(&self, reply: Reply, share: Share) -> Result<Reading> {
-        let key =
-            self.relation.key_names().into_iter().map(|name| self.columns.index_of(name).ok());
-        let key = key.collect::<Option<Vec<_>>>().filter(|key| !key.is_empty());
-        let key = key.unwrap_or_else(|| (0..self.columns.fields().len()).collect());
+        let key = self.key.clone().unwrap_or_else(|| (0..self.columns.fields().len()).collect());
         if let Reply::Changes { parts, changed } = &reply {
             self.check_insertions(parts)?;
             let key = Arc::new(self.columns.project(&key).map_err(failed)?);
@@ -216,7 +221,7 @@ impl Scan {
 
     /// Puts the two rows of each update together, if the scan needs that.
     fn paired(&self, changes: Batches) -> Result<Batches> {
-        Ok(match &self.key {
+        Ok(match self.key.as_ref().filter(|_| self.has_versions) {
             Some(key) if self.following == Following::Lines => {
                 Updates::new(&self.columns, key)?.into_upserts().pair(changes)
             }
@@ -250,6 +255,20 @@ impl Scan {
         record_batch(Arc::clone(&self.schema), columns, count)
             .map_err(|error| Error::compute("number the rows of a table", error))
     }
+}
+
+/// Returns the positions of the key's columns, if a scan reads them all. A relation that is stored without
+/// a key may have one in the request.
+fn key_within(columns: &Schema, spec: &SourceSpec, relation: &Definition) -> Option<Vec<usize>> {
+    let mut names = relation.key_names();
+    if names.is_empty() {
+        let fields = spec.table_schema.fields();
+        let requested = spec.request().primary_key.into_iter();
+        names.extend(requested.filter_map(|index| Some(fields.get(index)?.name().as_str())));
+    }
+    let key: Vec<_> =
+        names.iter().map(|name| columns.index_of(name).ok()).collect::<Option<_>>()?;
+    (!key.is_empty()).then_some(key)
 }
 
 /// Returns a fetch that only lets the task look at the reader again.

@@ -222,7 +222,7 @@ fn foreign_key(
             .map(|name| column_name(table, &Ident::with_span(span, name)))
             .collect::<Result<Vec<_>, _>>()
     };
-    let primary = [&other.primary_key[..], other.added_key()].concat();
+    let primary = other.key().to_vec();
     key.columns = declared(table, &key.columns)?;
     key.referenced =
         if key.referenced.is_empty() { primary.clone() } else { declared(other, &key.referenced)? };

@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use rainstorm_binder::privileges::is_visible;
 use rainstorm_catalog::{Catalog, Column, IndexOrder, Sequence};
-use rainstorm_catalog::{Index, Namespace, Relation, TableDefinition};
+use rainstorm_catalog::{Index, Namespace, Relation, TableDefinition, Uniqueness};
 use rainstorm_core::sql_type::SqlType;
 use rainstorm_optimizer::query::is_writable;
 use rainstorm_optimizer::steps::{Step, TimedStep};
@@ -82,7 +82,7 @@ impl ScriptPlanner<'_> {
             self.push(Step::Warning { message });
         }
         indexes.push(index);
-        self.replace_indexes(&table, &indexes);
+        self.put_table(with_indexes(&table, indexes));
         Ok(message)
     }
 
@@ -250,7 +250,12 @@ impl ScriptPlanner<'_> {
         };
         let mut indexes = table.attributes.indexes.clone();
         indexes.retain(|index| index != dropped);
-        self.replace_indexes(table, &indexes);
+        let new = with_indexes(table, indexes);
+        if dropped.unique == Some(Uniqueness::PrimaryKey) {
+            self.install(table, new, name.span)?;
+        } else {
+            self.put_table(new);
+        }
         Ok(format!("index {} dropped", name.value))
     }
 
@@ -261,17 +266,6 @@ impl ScriptPlanner<'_> {
     /// Returns the indexes that the script can change, temporary ones first.
     fn own_indexes(&self) -> impl Iterator<Item = (Arc<TableDefinition>, Index)> {
         indexes_of(&self.session.temporary).chain(indexes_of(&self.session.catalog))
-    }
-
-    fn replace_indexes(&mut self, table: &TableDefinition, indexes: &[Index]) {
-        let mut table = table.clone();
-        table.attributes.indexes = indexes.to_vec();
-        table
-            .attributes
-            .declarations
-            .indexes
-            .retain(|name, _| indexes.iter().any(|index| index.name == *name));
-        self.put_table(table);
     }
 
     fn show_indexes(&mut self, relation: Option<&Ident>) -> Result<(), SqlErrors> {
@@ -288,6 +282,14 @@ impl ScriptPlanner<'_> {
         self.push(Step::Rows(show::text_rows(["name", "relation", "columns"], rows)));
         Ok(())
     }
+}
+
+fn with_indexes(table: &TableDefinition, indexes: Vec<Index>) -> TableDefinition {
+    let mut table = table.clone();
+    let declared = &mut table.attributes.declarations.indexes;
+    declared.retain(|name, _| indexes.iter().any(|index| index.name == *name));
+    table.attributes.indexes = indexes;
+    table
 }
 
 /// Returns the columns of an index, and its clauses.

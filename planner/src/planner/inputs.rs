@@ -207,9 +207,7 @@ impl ScriptPlanner<'_> {
         if new.is_mutable() && !old.is_mutable() && !takes_changes {
             return Some(Problem::Other("relies on it being append-only".to_owned()));
         }
-        let keeps_key = old.primary_key.is_empty()
-            || !new.primary_key.is_empty()
-                && new.primary_key.iter().all(|it| old.primary_key.contains(it));
+        let keeps_key = new.has_key_of(old);
         let ids = |graph: &JobGraph| -> Vec<_> {
             graph.dataflow().iter().filter(|it| it.is_checkpointed()).map(Node::id).collect()
         };
@@ -223,7 +221,7 @@ impl ScriptPlanner<'_> {
         } else if keeps_key {
             "would lose its state".to_owned()
         } else {
-            format!("relies on its key ({})", old.primary_key.join(", "))
+            format!("relies on its key ({})", old.key().join(", "))
         }))
     }
 }

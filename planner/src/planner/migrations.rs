@@ -183,7 +183,7 @@ impl ScriptPlanner<'_> {
     }
 
     /// Puts the new definition into the session, if all views can continue with it.
-    fn install(
+    pub(super) fn install(
         &mut self,
         old: &Arc<TableDefinition>,
         mut new: TableDefinition,
@@ -194,6 +194,8 @@ impl ScriptPlanner<'_> {
         new.attributes.declarations.key_name.take_if(|name| *name == default);
         let before = self.session.catalog.clone();
         self.definer(true).replace_table(&mut self.session, &Arc::new(new.clone()), span)?;
+        self.check_sinks_keep_keys([&before, &self.session.catalog], old)
+            .map_err(|error| error.or_at(span))?;
         if before.exact_table(&old.name) == Some(old)
             && new.watermark.is_some() == old.watermark.is_some()
         {

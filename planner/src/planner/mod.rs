@@ -1,5 +1,6 @@
 //! The [`Planner`], which plans a script statement by statement and groups its INSERTs into jobs.
 
+mod added_keys;
 mod advice;
 mod authorize;
 mod cached;

@@ -163,16 +163,26 @@ fn mark_mutable(catalog: &mut Catalog, table: &TableDefinition) -> Vec<String> {
     tables.into_iter().map(mark).collect()
 }
 
-/// Returns the materialized views that depend on these tables, each after its inputs.
+/// Returns the readers of these tables that were planned for insertions only, each after its inputs.
 fn readers(catalog: &Catalog, tables: &[String]) -> Vec<MaterializedView> {
+    readers_where(catalog, tables, |view| {
+        // Such a sink follows any change of its input.
+        !view.table.sink_target().is_some_and(|target| target.takes_changes)
+    })
+}
+
+/// Returns the wanted materialized views and sinks that depend on these tables, each after its inputs.
+pub(super) fn readers_where(
+    catalog: &Catalog,
+    tables: &[String],
+    is_wanted: fn(&MaterializedView) -> bool,
+) -> Vec<MaterializedView> {
     let mut next: Vec<_> = tables.iter().map(|name| (name.clone(), 0)).collect();
     let mut views = BTreeMap::<String, (usize, MaterializedView)>::new();
     while let Some((name, depth)) = next.pop() {
         for view in catalog.views_using(Namespace::Relation, &name) {
             let name = view.table.name.clone();
-            // Such a sink follows any change of its input.
-            let is_ready = view.table.sink_target().is_some_and(|target| target.takes_changes);
-            if !is_ready && views.get(&name).is_none_or(|(known, _)| *known <= depth) {
+            if is_wanted(&view) && views.get(&name).is_none_or(|(known, _)| *known <= depth) {
                 views.insert(name.clone(), (depth + 1, view));
                 next.push((name, depth + 1));
             }

@@ -22,6 +22,7 @@ use rainstorm_parser::syntax::{
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
+use super::added_keys::reads_added_key;
 use crate::define;
 
 /// The option of a table that a sink has as its freshness.
@@ -94,11 +95,8 @@ impl ScriptPlanner<'_> {
         } else {
             self.key_of_documents(create).unwrap_or_else(|| view.table.primary_key.clone())
         }];
-        // Such a key is a unique index, which the view of the rows does not know.
-        let added =
-            self.session.table(&create.from.value).map_or(&[][..], |input| input.added_key());
-        if keys[0].is_empty() {
-            keys[0] = added.to_vec();
+        if keys[0].is_empty() && reads_added_key(&self.session.catalog, &view) {
+            keys[0] = self.key_after_updates(&self.session.catalog, &view);
         }
         keys.extend((!is_key_declared && !keys[0].is_empty()).then(Vec::new));
         // A target that needs a key is written by the identifier fields of the input, as by an INSERT.
@@ -232,6 +230,7 @@ impl ScriptPlanner<'_> {
         let is_required = |name: &String| {
             input.is_some_and(|it| {
                 it.has_enforced_key()
+                    || it.added_key().contains(name)
                     || it.columns.iter().any(|column| column.name == *name && !column.nullable)
             })
         };

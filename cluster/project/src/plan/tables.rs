@@ -142,7 +142,7 @@ impl<'a> Pair<'a> {
     /// Returns all differences but the columns that are to be dropped.
     fn edits(&self) -> Vec<Edit> {
         let Self { present, wanted, .. } = self;
-        let key = |table: &TableDefinition| [&table.primary_key[..], table.added_key()].concat();
+        let key = |table: &TableDefinition| table.key().to_vec();
         let is_enforced =
             |table: &TableDefinition| table.has_enforced_key() || !table.added_key().is_empty();
         let fixed = [

@@ -56,8 +56,8 @@ pub struct ScanRequest {
     pub data_identity: Option<String>,
     /// How retractions are applied, if the rows have weights.
     pub changes: Option<ScanChanges>,
-    /// The PRIMARY KEY of an upsert source, or of messages that are applied by key, as indices into
-    /// [`SourceSpec::table_schema`].
+    /// The PRIMARY KEY of an upsert source, of messages that are applied by key, or of a managed relation
+    /// that is stored without it, as indices into [`SourceSpec::table_schema`].
     pub primary_key: Vec<usize>,
     /// Whether the primary key may be NULL, as in the table of a materialized view.
     pub has_nullable_key: bool,

@@ -43,7 +43,25 @@ impl Binder<'_> {
             // A row of any age can change, so no window may close.
             stored.watermark = None;
         }
-        Arc::new(stored.marked(relation, reads))
+        let mut scanned = stored.marked(relation, reads);
+        if self.sees_added_key(&scanned, reads) {
+            scanned.primary_key = scanned.added_key().to_vec();
+        }
+        Arc::new(scanned)
+    }
+
+    /// Returns whether a scan relies on a primary key that ALTER TABLE has added. Only views and sinks do,
+    /// because the catalog knows them and can refuse to drop that key.
+    fn sees_added_key(&self, table: &TableDefinition, reads: Reads) -> bool {
+        let is_sufficient = match reads {
+            Reads::Ticks(Following::Insertions) => true,
+            // A join by event time needs every version of a row, and a tick has only the last.
+            Reads::Ticks(Following::Changes) => table.watermark.is_none(),
+            _ => false,
+        };
+        is_sufficient
+            && !table.added_key().is_empty()
+            && self.context.semantics().version >= SemanticsVersion::V5
     }
 
     /// Returns `None` if the scan reads files without regard to the timeline.

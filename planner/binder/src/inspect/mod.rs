@@ -124,7 +124,9 @@ pub fn source_options(table: &TableDefinition) -> BTreeMap<String, String> {
         if table.emits_changes() {
             scan.changes = scan.changes.or(Some(ScanChanges::WholeRows));
         }
-        if table.source_mode() == Some(SourceMode::Upsert) {
+        // The stored relation does not know a key that ALTER TABLE has added.
+        let has_added_key = table.follows_timeline() && !table.added_key().is_empty();
+        if has_added_key || table.source_mode() == Some(SourceMode::Upsert) {
             scan.primary_key = table.connector_options().primary_key;
         }
     });

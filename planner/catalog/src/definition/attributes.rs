@@ -133,7 +133,7 @@ pub enum Uniqueness {
     Index,
     /// A UNIQUE constraint.
     Constraint,
-    /// ALTER TABLE … ADD PRIMARY KEY. It also refuses NULL. The table's rows are still stored without a key.
+    /// ALTER TABLE … ADD PRIMARY KEY. It also refuses NULL. Views see it as the key, but the files have plain rows.
     PrimaryKey,
 }
 
@@ -219,6 +219,19 @@ impl TableDefinition {
     pub fn added_key(&self) -> &[String] {
         let key = self.unique_indexes().find(|index| index.unique == Some(Uniqueness::PrimaryKey));
         key.map_or(&[], |index| &index.columns)
+    }
+
+    /// Returns the columns of its PRIMARY KEY, whether that was declared or added.
+    #[doc(hidden)]
+    pub fn key(&self) -> &[String] {
+        if self.primary_key.is_empty() { self.added_key() } else { &self.primary_key }
+    }
+
+    /// Returns whether the key of an earlier definition, if that has one, is still unique.
+    #[doc(hidden)]
+    pub fn has_key_of(&self, earlier: &Self) -> bool {
+        let is_covered = self.key().iter().all(|column| earlier.key().contains(column));
+        earlier.key().is_empty() || !self.key().is_empty() && is_covered
     }
 
     /// Returns the columns of each index, as indices into the physical columns.

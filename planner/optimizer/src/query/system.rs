@@ -203,7 +203,7 @@ fn described(context: QueryContext<'_>, (schema, name, relation): Named<'_>) -> 
             let identities = table.columns.iter().map(|it| Some(identities.get(&it.name)?.sql()));
             let identities: Vec<_> = identities.collect();
             let columns = described_columns(&table);
-            let key = [&table.primary_key[..], table.added_key()].concat();
+            let key = table.key();
             let connector = (kind == "table").then_some(&table.connector);
             let types: Vec<_> =
                 table.columns.iter().map(rainstorm_catalog::Column::type_sql).collect();

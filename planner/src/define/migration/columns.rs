@@ -177,10 +177,7 @@ impl Migration<'_> {
     }
 
     fn allow_null(&mut self, column: &String, is_identity: bool) -> Result<(), SqlError> {
-        if is_identity
-            || self.table.primary_key.contains(column)
-            || self.table.added_key().contains(column)
-        {
+        if is_identity || self.table.key().contains(column) {
             return Err(self.invalid(format!(
                 "column '{column}' is an identity, or belongs to the primary key"
             )));

@@ -268,7 +268,7 @@ impl<'a> Migration<'a> {
             return Err(error.with_help("leave it out, or create another table and copy the rows"));
         }
         self.check_writable("ADD PRIMARY KEY")?;
-        if !(self.table.primary_key.is_empty() && self.table.added_key().is_empty()) {
+        if !self.table.key().is_empty() {
             let message = format!("table '{}' already has a PRIMARY KEY", self.table.name);
             return Err(SqlError::at(SqlErrorCode::InvalidDefinition, self.span, message));
         }
@@ -286,7 +286,7 @@ impl<'a> Migration<'a> {
     }
 
     /// Stores the rows by the primary key that the statement adds, unless that would change how they are read.
-    /// The key otherwise stays a unique index.
+    /// A unique index otherwise enforces the key.
     pub(crate) fn store_by_key(&mut self) {
         let table = &mut self.table;
         let is_plain = !table.constraints.is_append_only

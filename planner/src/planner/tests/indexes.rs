@@ -111,17 +111,3 @@ fn unsupported_indexes_are_refused_by_name() {
     }
     insta::assert_snapshot!(text);
 }
-
-#[test]
-fn a_new_sink_has_a_key_that_was_added_under_a_view() {
-    let mut session = session_with(TimelineUse::Reads, DEFINITIONS);
-    run(&mut session, "ALTER TABLE t ADD PRIMARY KEY (a)");
-    run(
-        &mut session,
-        "CREATE SINK k FROM t WITH ('connector' = 'webhook', 'url' = 'http://127.0.0.1:1')",
-    );
-    let Some(rainstorm_catalog::Relation::Sink(sink)) = session.catalog.exact_relation("k") else {
-        panic!("there is no sink");
-    };
-    assert_eq!(sink.target.key, ["a"]);
-}

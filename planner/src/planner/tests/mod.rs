@@ -1,5 +1,6 @@
 //! Planning of whole scripts: definitions, settings and the grouping of INSERTs into jobs.
 
+mod added_keys;
 mod advice;
 mod cancel;
 mod catalog;

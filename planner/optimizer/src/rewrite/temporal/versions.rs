@@ -104,8 +104,14 @@ impl Versions {
     }
 
     fn of_scan(scan: &TableScan) -> Result<Self> {
-        let key =
-            CatalogTable::definition_of(&scan.source).into_iter().flat_map(|it| &it.primary_key);
+        let table = CatalogTable::definition_of(&scan.source);
+        if table.is_some_and(|table| table.key() != table.primary_key) {
+            return Err(unversioned(&format!(
+                "'{}' keeps no versions of its rows, because its PRIMARY KEY was added later",
+                scan.table_name
+            )));
+        }
+        let key = table.into_iter().flat_map(|table| &table.primary_key);
         let key: Option<Vec<_>> =
             key.map(|name| Some(scan.projected_schema.fields().find(name)?.0)).collect();
         let key = key.filter(|key| !key.is_empty());
