@@ -11,7 +11,7 @@ use tracing_subscriber::EnvFilter;
 
 use crate::ageing;
 use crate::clients::writer::Writer;
-use crate::clients::{Client, guest, reader, schema, source, subscriber, windows};
+use crate::clients::{Client, guest, migrations, reader, schema, source, subscriber, windows};
 use crate::cluster::{Cluster, FAULTS, Fault};
 use crate::connector::Database;
 use crate::model::{Model, WRITERS};
@@ -197,14 +197,17 @@ impl Run {
 
     /// Waits until all relations and sinks have all writes.
     fn check_everything(&mut self) {
+        let Self { world, database, .. } = *self;
         let mut client = self.client("checker");
         let read = async move {
             reader::read_everything(&mut client).await;
             windows::check(&mut client).await;
-            schema::check_migrations(&mut client).await;
+            let Some(rows) = schema::check_migrations(&mut client).await else { return };
+            while !database.has_rows(migrations::SINK, &rows) {
+                world.pause(200..1000).await;
+            }
         };
         self.cluster.finish("all relations can be read", read);
-        let database = self.database;
         self.cluster.wait_until("the sinks have all changes", || database.has_all_changes());
     }
 

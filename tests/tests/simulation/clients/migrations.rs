@@ -1,4 +1,4 @@
-//! Migrates a table with columns of mixed types while it is written, and compares its views with a model.
+//! Migrates a table with columns of mixed types while it is written, and compares its views and its sink with a model.
 //!
 //! A row's `n` decides its other first values, and an added column has its default in every row. The first
 //! letter of a name says which column it is, so the model survives a statement with an unknown outcome.
@@ -8,6 +8,11 @@ use arrow::compute::cast;
 use arrow::datatypes::DataType;
 
 use super::Client;
+use crate::connector::NAME;
+use crate::model::Row;
+
+/// The sink of a view of the table, and its target.
+pub(crate) const SINK: &str = "mixed_sink";
 
 /// For the first letter of a column: its types, each wider than the last.
 const TYPES: [(char, &[&str]); 4] = [
@@ -29,14 +34,24 @@ const VALUES: &str =
 
 pub(super) async fn set_up(client: &mut Client) {
     let columns = TYPES.map(|(name, types)| format!("{name} {}", types[0])).join(", ");
+    let adds_key = client.world.chance(0.5);
+    let key = if adds_key { "" } else { "PRIMARY KEY" };
     for sql in [
-        &format!("CREATE TABLE mixed (id BIGINT PRIMARY KEY, {columns}, s STRING)"),
+        &format!("CREATE TABLE mixed (id BIGINT {key}, {columns}, s STRING)"),
         "CREATE VIEW mixed_now AS SELECT id, n, d, r, t, s FROM mixed",
         "CREATE MATERIALIZED VIEW mixed_rows AS SELECT * FROM mixed",
         "CREATE MATERIALIZED VIEW mixed_sums AS SELECT s, SUM(n) AS n, MAX(d) AS d FROM mixed GROUP BY s",
     ] {
         client.insist(sql).await;
     }
+    if adds_key {
+        client.insist("ALTER TABLE mixed ADD PRIMARY KEY (id)").await;
+    }
+    client
+        .insist("CREATE MATERIALIZED VIEW mixed_out AS SELECT id, n AS k, d AS v FROM mixed")
+        .await;
+    let options = format!("'connector' = '{NAME}', 'target' = '{SINK}'");
+    client.insist(&format!("CREATE SINK {SINK} FROM mixed_out WITH ({options})")).await;
 }
 
 /// Returns the present names of the columns, apart from the key.
@@ -87,7 +102,8 @@ pub(super) async fn migrate_at_random(client: &mut Client) {
     }
 }
 
-pub(super) async fn check(client: &mut Client) {
+/// Checks the views. Returns the rows that the target of the sink must get, unless a restore has dropped that sink.
+pub(super) async fn check(client: &mut Client) -> Option<Vec<Row>> {
     client.reconnect(&[]);
     let names = names(client).await;
     let mut rows = client.insist(&format!("SELECT id, {} FROM mixed", names[0])).await.rows();
@@ -122,4 +138,8 @@ pub(super) async fn check(client: &mut Client) {
             client.fail(format_args!("{query} has {found:?}, and the model has {expected:?}"));
         }
     }
+    let sinks =
+        client.insist(&format!("SELECT 1 FROM rainstorm.sinks WHERE name = '{SINK}'")).await;
+    let written = rows.iter().map(|row| Row { id: row[0], k: row[1], v: row[1] / 2 });
+    (!sinks.rows().is_empty()).then(|| written.collect())
 }

@@ -2,7 +2,7 @@
 
 pub(crate) mod guest;
 mod jobs;
-mod migrations;
+pub(crate) mod migrations;
 pub(crate) mod reader;
 pub(crate) mod schema;
 pub(crate) mod source;

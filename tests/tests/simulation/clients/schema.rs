@@ -2,7 +2,7 @@
 
 use super::{Client, SessionSettings, jobs, migrations, reader};
 use crate::connector::NAME;
-use crate::model::{ACCOUNTS, COUNTER, EVENTS, NOTES, ORDERS, Query, SCHEMA, Shape, TABLES};
+use crate::model::{ACCOUNTS, COUNTER, EVENTS, NOTES, ORDERS, Query, Row, SCHEMA, Shape, TABLES};
 
 const VIEWS_MAX: usize = 5;
 /// The most sinks and jobs together.
@@ -126,17 +126,16 @@ pub(crate) async fn change_at_random(client: &mut Client) {
     world.model().is_changing_schema = false;
 }
 
-/// Checks the table that is migrated, if this run has one.
-pub(crate) async fn check_migrations(client: &mut Client) {
-    if client.world.settings.includes(Action::Migrate) {
-        migrations::check(client).await;
-    }
+/// Checks the table that is migrated, if this run has one. Returns the rows that its sink must write.
+pub(crate) async fn check_migrations(client: &mut Client) -> Option<Vec<Row>> {
+    client.world.settings.includes(Action::Migrate).then_some(())?;
+    migrations::check(client).await
 }
 
 /// Drops all sinks and jobs, whose targets are ahead of a restored cluster.
 pub(crate) async fn drop_sinks(client: &mut Client) {
     let sinks = client.world.model().sinks.clone();
-    for sink in sinks.keys() {
+    for sink in sinks.keys().map(String::as_str).chain([migrations::SINK]) {
         drop_sink(client, sink).await;
     }
 }

@@ -47,6 +47,14 @@ impl Database {
         self.log.send_modify(|log| log.push(Transaction { changes, rows }));
     }
 
+    /// Returns whether the target of a sink has exactly these sorted rows.
+    pub(crate) fn has_rows(&self, sink: &str, expected: &[Row]) -> bool {
+        let rows = lock(&self.targets).get(sink).map_or(Ok(Vec::new()), Target::rows);
+        let mut rows = rows.unwrap_or_else(|violation| self.world.fail(sink, violation));
+        rows.sort();
+        rows == expected
+    }
+
     /// Returns whether every sink has written the last change of its relation.
     pub(crate) fn has_all_changes(&self) -> bool {
         let model = self.world.model();

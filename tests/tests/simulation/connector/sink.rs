@@ -10,6 +10,7 @@ use rainstorm_core::time::Watermark;
 use rainstorm_core::{Epoch, Generation, JobId, Result};
 
 use super::{Database, integers};
+use crate::clients::migrations;
 use crate::model::{Moment, Row, Seen, apply};
 use crate::settings::Mistake;
 
@@ -69,7 +70,10 @@ impl Sink for TargetSink {
             let mut targets = lock(&self.database.targets);
             let target = targets.entry(self.name.clone()).or_default();
             let relation = world.model().sinks.get(&self.name).cloned();
-            if let Some(relation) = relation.filter(|_| !changes.is_empty() && target.accepts(id)) {
+            let is_new = !changes.is_empty() && target.accepts(id);
+            if is_new && self.name == migrations::SINK {
+                target.commits.push((id.clone(), changes));
+            } else if let Some(relation) = relation.filter(|_| is_new) {
                 let copies = if world.has_mistake(Mistake::SinkRepeatsCommit) { 2 } else { 1 };
                 target.commits.extend(vec![(id.clone(), changes); copies]);
                 let checked = target.rows().and_then(|rows| {
