@@ -58,6 +58,10 @@ pub(super) async fn set_up(client: &mut Client) {
 async fn names(client: &mut Client) -> Vec<String> {
     let query = "SELECT column_name FROM information_schema.columns \
         WHERE table_name = 'mixed' AND column_name <> 'id' ORDER BY ordinal_position";
+    first_column(client, query).await
+}
+
+async fn first_column(client: &mut Client, query: &str) -> Vec<String> {
     let mut names = Vec::new();
     for batch in client.insist(query).await.batches {
         let texts = cast(batch.column(0), &DataType::Utf8).expect("a column of names");
@@ -138,8 +142,7 @@ pub(super) async fn check(client: &mut Client) -> Option<Vec<Row>> {
             client.fail(format_args!("{query} has {found:?}, and the model has {expected:?}"));
         }
     }
-    let sinks =
-        client.insist(&format!("SELECT 1 FROM rainstorm.sinks WHERE name = '{SINK}'")).await;
+    let has_sink = first_column(client, "SHOW SINKS").await.iter().any(|name| name == SINK);
     let written = rows.iter().map(|row| Row { id: row[0], k: row[1], v: row[1] / 2 });
-    (!sinks.rows().is_empty()).then(|| written.collect())
+    has_sink.then(|| written.collect())
 }
