@@ -186,7 +186,8 @@ def test_an_added_key_locks_single_rows(rainstorm, view):
 
 
 def test_views_and_sinks_use_a_key_that_was_added_under_a_view(postgres, rainstorm):
-    postgres.sql("CREATE TABLE early (id int PRIMARY KEY, n int); CREATE TABLE late (LIKE early INCLUDING ALL)")
+    postgres.sql("""CREATE TABLE early (id int PRIMARY KEY, n int);
+        CREATE TABLE late (LIKE early INCLUDING ALL)""")
     with closing(Mirrored(postgres, rainstorm)) as cluster:
         cluster.sql("SET 'parallelism.default' = '2'; CREATE TABLE t (id INT, n INT)")
         cluster.sql("INSERT INTO t SELECT n, n FROM generate_series(1, 20000) AS g (n)")
