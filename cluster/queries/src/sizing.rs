@@ -13,7 +13,7 @@ use rainstorm_filesystem::size::rows_in;
 use rainstorm_functions::call_number;
 use rainstorm_jobs::codec::{decode_query, encode_query};
 use rainstorm_proto::graph as wire;
-use rainstorm_relation::{Snapshot, StatementRows};
+use rainstorm_relation::{Part, Snapshot, StatementRows};
 use rainstorm_runtime::batch_query::at_time;
 
 use crate::codec::{check_name, reason_of};
@@ -101,12 +101,22 @@ fn reads_files(spec: &SourceSpec) -> bool {
 async fn estimated_rows(spec: &SourceSpec, connectors: &ConnectorContext) -> Option<u64> {
     let managed = |reads| snapshot_of(spec, reads, connectors);
     if let Some((_, snapshot)) = managed(Reads::Rows).or_else(|| managed(Reads::Files)) {
-        return Some(snapshot.estimated_rows());
+        return Some(snapshot.estimated_rows().saturating_sub(updating_rows(snapshot)));
     }
     let source = reads_files(spec).then(|| connector::source(spec, connectors))?.ok()?;
     let splits = source.splits(1).await.ok()?;
     let bytes = splits.iter().filter_map(|split| source.split_bytes(split)).sum();
     Some(rows_in(bytes, spec.table_schema.fields().len()))
+}
+
+/// Returns the rows of the recent changes that update a relation with a key. They do not make it larger. The leader's
+/// keyed store has already applied them, but a worker would do so again for each query.
+fn updating_rows(snapshot: &Snapshot) -> u64 {
+    if snapshot.relation.key.is_empty() {
+        return 0;
+    }
+    let parts = snapshot.changes.iter().flat_map(|change| &change.parts);
+    parts.filter(|part| part.has_retractions()).map(Part::rows).sum()
 }
 
 /// Returns the snapshots that workers need for some scans, or the reason why they cannot read one of the tables.

@@ -144,6 +144,23 @@ async fn workers_return_the_rows_and_the_errors_of_the_leader() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn updates_do_not_make_a_view_large() {
+    let cluster = Cluster::start(&["default"]).await;
+    let insert = "INSERT INTO t SELECT n FROM generate_series(1, 300) AS g (n); FLUSH";
+    cluster.rows("CREATE TABLE t (k BIGINT)").await;
+    cluster.rows("CREATE MATERIALIZED VIEW v AS SELECT k, COUNT(*) AS n FROM t GROUP BY k").await;
+    for _ in 0..3 {
+        cluster.rows(insert).await;
+    }
+    let query = "EXPLAIN ANALYZE SELECT SUM(n) FROM v";
+    for (worker_rows, is_large) in [(1000, false), (0, true)] {
+        let plan = cluster.rows(&with_worker_rows(worker_rows, query)).await;
+        assert_eq!(plan.contains("worker"), is_large, "{plan}");
+    }
+    cluster.stop().await;
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn workers_report_the_rows_that_they_skip() {
     let cluster = Cluster::start(&["default"; 2]).await;
     let table = |name: &str, column: &str, more: &str| {
