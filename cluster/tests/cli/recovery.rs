@@ -268,8 +268,9 @@ async fn drop_and_truncate_delete_files_on_a_full_disk() {
     }
 
     sql("TRUNCATE f; DROP TABLE a PURGE; TRUNCATE b; DROP TABLE c; DROP USER ada").await.unwrap();
-    let kept =
-        "SELECT SUBSTRING(path, 9, 1) AS name FROM rainstorm.files WHERE path LIKE '%.parquet%'";
+    // The view is rebuilt in the freed space, and may already have a file.
+    let kept = "SELECT SUBSTRING(path, 9, 1) AS name FROM rainstorm.files
+        WHERE path LIKE '%.parquet%' AND path NOT LIKE '/tables/view-%'";
     let is_freed = async || (sql(kept).await.unwrap() == "name\nc\n").then_some(());
     eventually("only the files of c are left", is_freed).await;
     assert_eq!(sql("SELECT COUNT(*) AS n FROM f").await.unwrap(), "n\n0\n");
