@@ -8,6 +8,7 @@ use proptest::prelude::*;
 
 use super::*;
 use crate::net;
+use crate::stored::file_table::FileTable;
 
 /// Returns rows of nested types, whose floating-point numbers differ only in their bits.
 fn nested_rows(count: usize) -> RecordBatch {
@@ -82,6 +83,21 @@ async fn columns_are_read_by_name_widened_and_filled_with_null() {
         assert_eq!(read, ["10|NULL|1", "-20|NULL|2"]);
         assert_eq!(read_parts(&parts, "", context).await, ["", "-"]);
     }
+}
+
+#[tokio::test]
+async fn a_column_that_a_file_lacks_is_read_with_a_wider_type_than_its_definition_has() {
+    let mut relation = Relation::new(Layout::default());
+    relation.change(&["1|a|10"]).await;
+    relation.flush().await;
+    let mut definition = Definition::clone(&relation.definition);
+    definition.schema = schema(&format!("{COLUMNS}, new INT"));
+    definition.options.insert("added-columns".to_owned(), "new".to_owned());
+    let table = FileTable::of(&Arc::new(definition), &relation.context);
+    let file = &relation.snapshot().await.files.list[0];
+    let rows = table.input(file, None).read(&schema("k INT, new BIGINT"));
+    let rows: Vec<_> = rows.try_collect().await.unwrap();
+    assert_eq!(rows_as_text(rows[0].rows()), ["1|NULL"]);
 }
 
 #[tokio::test]

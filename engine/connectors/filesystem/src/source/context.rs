@@ -5,7 +5,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::atomic::Ordering::Relaxed;
 
 use arrow::array::{Int64Array, RecordBatch};
-use arrow::datatypes::SchemaRef;
+use arrow::datatypes::{FieldRef, SchemaRef};
 use datafusion::common::ScalarValue;
 use rainstorm_core::batch::record_batch;
 use rainstorm_core::connector::{ErrorPolicy, Origin, Origins, RejectedRow};
@@ -37,15 +37,20 @@ impl Projection {
             return Ok(rows);
         }
         let failed = |error| Error::compute("add the columns that a file lacks", error);
-        let column = |origin: &ColumnSource| match origin {
+        let column = |(origin, field): (&ColumnSource, &FieldRef)| match origin {
             ColumnSource::File(index) => Ok(Arc::clone(rows.column(*index))),
+            // A reader may know of a wider type than the table's definition has.
+            ColumnSource::Known(value) if value.data_type() != *field.data_type() => {
+                value.cast_to(field.data_type())?.to_array_of_size(rows.num_rows())
+            }
             ColumnSource::Known(value) => value.to_array_of_size(rows.num_rows()),
             ColumnSource::RowNumber => {
                 Ok(Arc::new(Int64Array::from_iter_values(first..first + rows.num_rows() as i64))
                     as _)
             }
         };
-        let columns = self.columns.iter().map(column).collect::<Result<_, _>>().map_err(failed)?;
+        let columns = self.columns.iter().zip(self.schema.fields()).map(column);
+        let columns = columns.collect::<Result<_, _>>().map_err(failed)?;
         record_batch(Arc::clone(&self.schema), columns, rows.num_rows())
             .map_err(|error| failed(error.into()))
     }
