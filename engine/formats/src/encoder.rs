@@ -17,6 +17,7 @@ use super::csv::first_row::FirstRowGuard;
 use super::csv::scalars::ScalarColumns;
 use super::csv::writer::{write_header, write_records};
 use super::json::values::JsonValues;
+use super::parquet::column_ids::Named;
 use super::parquet::intervals::{stored_rows, stored_schema};
 use super::{Compression, Compressor, CsvStyle, Format, ValueRules};
 
@@ -81,22 +82,27 @@ impl Encoder {
                 }
             }
             Format::Json => Kind::Json(Compressor::new(compression)?, JsonValues::default()),
-            Format::Parquet => parquet(schema, parquet_properties())?,
+            Format::Parquet => {
+                let named = Named::of(schema);
+                parquet(&named.schema, named.record(parquet_properties()))?
+            }
         }))
     }
 
     /// Starts a Parquet file for rows that are sorted by the unique columns `key`. Its pages are
     /// small, and their statistics tell which one holds a key.
     pub fn sorted_parquet(schema: &SchemaRef, key: &[usize]) -> Result<Self> {
-        let mut properties = parquet_properties()
+        let named = Named::of(schema);
+        let mut properties = named
+            .record(parquet_properties())
             .set_data_page_row_count_limit(SORTED_PAGE_ROWS)
             .set_statistics_enabled(EnabledStatistics::Page);
         if let [column] = key {
             // Its dictionary would hold every key, and a lookup would have to read it.
-            let path = schema.field(*column).name().as_str().into();
+            let path = named.schema.field(*column).name().as_str().into();
             properties = properties.set_column_dictionary_enabled(path, false);
         }
-        parquet(schema, properties).map(Self)
+        parquet(&named.schema, properties).map(Self)
     }
 
     /// Sets the rules for arrays and rows in CSV.

@@ -21,6 +21,7 @@ use rainstorm_core::{Error, Result};
 use rainstorm_macros::boxed;
 
 use crate::encoder::{parquet_properties, parquet_writer};
+use crate::parquet::column_ids::Named;
 use crate::parquet::fetch::ParquetBytes;
 use crate::parquet::reader::opened;
 
@@ -56,10 +57,12 @@ impl WidenedCopy {
         let reader = ParquetMetaDataReader::new().with_page_index_policy(PageIndexPolicy::Optional);
         let metadata = reader.load_and_finish(&mut source, bytes).await;
         let metadata = metadata.map_err(|error| opened(&name, error))?;
-        let writer = parquet_writer(schema, parquet_properties())?;
+        let named = Named::of(schema);
+        let writer = parquet_writer(&named.schema, named.record(parquet_properties()))?;
         let (writer, encoders) = writer.into_serialized_writer().map_err(failed)?;
         let wanted = &writer.schema_descr().root_schema().get_fields()[copied.clone()];
-        let fits = wanted == metadata.file_metadata().schema().get_fields();
+        let file = metadata.file_metadata();
+        let fits = wanted == file.schema().get_fields() && named.has_ids_of(file);
         let schema = Arc::clone(schema);
         Ok(fits.then_some(Self {
             source,

@@ -9,11 +9,12 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
-use rainstorm_core::connector::timeline::is_managed_directory;
+use rainstorm_core::connector::timeline::{DIRECTORY, is_managed_directory};
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::results::{Announcement, Announcements};
 use rainstorm_core::storage::{Storage, s3};
 use rainstorm_core::{Error, Result};
+use rainstorm_formats::ParquetBytes;
 use rainstorm_macros::boxed;
 
 use super::commit::locations;
@@ -89,6 +90,13 @@ impl TableRoot {
     /// Returns whether the cluster stores its own data in this directory.
     pub fn is_system_directory(&self) -> bool {
         is_system_directory(&self.scheme, &self.path)
+    }
+
+    /// Returns the bytes of a Parquet file. Its columns are read by their ids only among the managed relations.
+    #[doc(hidden)]
+    pub fn parquet_bytes(&self, file: ObjectMeta) -> ParquetBytes {
+        let is_copy = !self.display(&file.location).starts_with(DIRECTORY);
+        ParquetBytes::new(Arc::clone(&self.store), file).keeping_names(is_copy)
     }
 
     /// Returns whether this is the directory of a table without a connector, or of a view.

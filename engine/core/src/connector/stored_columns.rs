@@ -1,6 +1,6 @@
 //! The columns of a managed relation, whose files outlive changes of its definition.
 //!
-//! Files, changes and indexes name a column by its *id*: the first name that the column had, with a
+//! Files, changes and indexes know a column by its *id*: the first name that the column had, with a
 //! number if an earlier column had that name. Rows that were stored before a column was added have its
 //! *fill*, or else NULL. Rows that were stored with a narrower type are cast when they are read.
 
@@ -32,6 +32,14 @@ pub fn shown_name(field: &Field) -> &str {
     field.metadata().get(NAME).unwrap_or(field.name())
 }
 
+/// Returns the field with the name that users know it by.
+pub fn under_shown_name(mut field: Field) -> Field {
+    match field.metadata_mut().remove(NAME) {
+        Some(name) => field.with_name(name),
+        None => field,
+    }
+}
+
 /// Records the [text](fill_text) of a column's fill.
 pub fn with_fill(field: Field, text: Option<&str>) -> Field {
     marked(field, FILL, text)
@@ -55,7 +63,22 @@ pub fn dropped_ids(schema: &Schema) -> Vec<String> {
     ids.and_then(|ids| serde_json::from_str(ids).ok()).unwrap_or_default()
 }
 
-fn exact_cast(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
+/// Asks COMPACT to give every file these columns, and none of the `dropped` ones.
+pub fn required_in_files(schema: &Schema, dropped: &[String]) -> Schema {
+    let metadata = [(DROPPED.to_owned(), serde_json::json!(dropped).to_string())];
+    Schema::new_with_metadata(schema.fields().clone(), metadata.into())
+}
+
+/// Returns the ids of the dropped columns, if a schema is [required in files](required_in_files).
+pub fn unwanted_in_files(schema: &Schema) -> Option<Vec<String>> {
+    serde_json::from_str(schema.metadata().get(DROPPED)?).ok()
+}
+
+/// Casts values to a type.
+///
+/// # Errors
+/// If one does not fit.
+pub fn exact_cast(values: &ArrayRef, to: &DataType) -> Result<ArrayRef> {
     Ok(cast_with_options(values, to, &CastOptions { safe: false, ..CastOptions::default() })?)
 }
 

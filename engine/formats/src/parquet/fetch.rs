@@ -17,6 +17,8 @@ use parquet::file::metadata::{
 use rainstorm_core::sync::lock;
 use tokio_util::task::AbortOnDropHandle;
 
+use super::column_ids::by_ids;
+
 /// The size of the first read from the end of a file, which covers most footers.
 const FOOTER_BYTES: usize = 64 << 10;
 
@@ -33,6 +35,8 @@ pub struct ParquetBytes {
     /// The expected requests, in order.
     expected: Arc<[Request]>,
     ahead: Arc<Mutex<Ahead>>,
+    /// Whether its columns have the names that other programs see, even if it records their ids.
+    keeps_names: bool,
 }
 
 #[derive(Default)]
@@ -46,7 +50,14 @@ struct Ahead {
 
 impl ParquetBytes {
     pub fn new(store: Arc<dyn ObjectStore>, meta: ObjectMeta) -> Self {
-        Self { store, meta, expected: Arc::default(), ahead: Arc::default() }
+        Self { store, meta, expected: Arc::default(), ahead: Arc::default(), keeps_names: false }
+    }
+
+    /// Chooses whether to ignore the ids of the columns, as for a copy of a managed relation's file.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn keeping_names(self, keeps_names: bool) -> Self {
+        Self { keeps_names, ..self }
     }
 
     /// Announces the coming requests. Each is prefetched when the previous one is made.
@@ -143,7 +154,15 @@ impl AsyncFileReader for ParquetBytes {
         let reader = ParquetMetaDataReader::new()
             .with_prefetch_hint(Some(FOOTER_BYTES))
             .with_arrow_reader_options(options);
-        async move { Ok(Arc::new(recounted(reader.load_and_finish(self, size).await?))) }.boxed()
+        let load = async move {
+            let metadata = recounted(reader.load_and_finish(&mut *self, size).await?);
+            let file = if self.keeps_names { None } else { by_ids(metadata.file_metadata())? };
+            Ok(Arc::new(match file {
+                Some(file) => with_file(&metadata, file),
+                None => metadata,
+            }))
+        };
+        load.boxed()
     }
 }
 
@@ -163,6 +182,10 @@ fn recounted(metadata: ParquetMetaData) -> ParquetMetaData {
         file.schema_descr_ptr(),
         file.column_orders().cloned(),
     );
+    with_file(&metadata, file)
+}
+
+fn with_file(metadata: &ParquetMetaData, file: FileMetaData) -> ParquetMetaData {
     ParquetMetaData::new(file, metadata.row_groups().to_vec())
         .into_builder()
         .set_column_index(metadata.column_index().cloned())

@@ -1,5 +1,6 @@
 //! Reading Apache Parquet, with projection and predicate pushdown.
 
+pub(crate) mod column_ids;
 pub(super) mod columns;
 mod direct;
 pub(super) mod fetch;

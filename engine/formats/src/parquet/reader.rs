@@ -150,7 +150,15 @@ impl ParquetFile {
         meta: ObjectMeta,
         name: &str,
     ) -> Result<Self> {
-        let mut file = Self::open(store, meta, name, &Arc::new(Schema::empty()), None).await?;
+        Self::open_all(ParquetBytes::new(store, meta), name).await
+    }
+
+    /// Like [`open_whole`](Self::open_whole), given the file's bytes.
+    #[doc(hidden)]
+    #[boxed]
+    pub async fn open_all(bytes: ParquetBytes, name: &str) -> Result<Self> {
+        let file = Self::open_footer(bytes, name, ArrowReaderOptions::new(), false).await?;
+        let mut file = file.select(&Arc::new(Schema::empty()), None).await?;
         let descriptor = file.metadata.parquet_schema();
         file.leaves = (0..descriptor.num_columns()).collect();
         file.schema = as_read(file.metadata.schema(), descriptor, TimeUnit::Nanosecond);

@@ -4,16 +4,18 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use arrow::array::{AsArray as _, RecordBatch};
-use arrow::datatypes::{DataType, Field, Schema};
+use arrow::datatypes::{DataType, Field, FieldRef, Fields, Schema};
 use futures::TryStreamExt as _;
 use object_store::path::Path;
 use rainstorm_base::time::{Clock as _, SystemClock};
+use rainstorm_core::batch::record_batch;
+use rainstorm_core::connector::stored_columns::shown_name;
 use rainstorm_core::connector::{ConnectorContext, TableOptions};
 use rainstorm_core::results::CSV_HEADER;
 use rainstorm_core::storage::Storage;
 use rainstorm_filesystem::feed::Feed;
 use rainstorm_filesystem::infer::{InferredTable, infer};
-use rainstorm_formats::{Compression, CsvStyle, Encoder, Format, check_type};
+use rainstorm_formats::{Compression, CsvStyle, Encoder, Format, ParquetFile, check_type};
 use rainstorm_planner::type_from_text;
 use rainstorm_table::commit::packs::{CommitRange, FOLDER};
 use rainstorm_table::file_format::FileFormat;
@@ -141,6 +143,8 @@ struct Reader {
     known_columns: BTreeSet<String>,
     /// Absent if each row is a line of its file.
     encoder: Option<Encoder>,
+    /// The columns under the names that are printed.
+    shown: Arc<Schema>,
 }
 
 impl Reader {
@@ -157,6 +161,7 @@ impl Reader {
         options.remove(STRICT.key);
         let parsed = Options::parse(&options).map_err(rainstorm_core::Error::from)?;
         let is_csv = parsed.format == Format::Csv;
+        let mut shown = Arc::new(Schema::empty());
         let (schema, encoder) =
             if !is_csv && parsed.format.has_lines() && found.partitioned_by.is_empty() {
                 options.retain(|key, _| key == "path");
@@ -165,8 +170,12 @@ impl Reader {
             } else {
                 let schema = schema_of(&found, is_csv)?;
                 let has_header = options.get(CSV_HEADER).is_none_or(|header| header != "false");
-                let mut encoder = encoder_of(&parsed, &schema, has_header)?;
-                write_results(&encoder.encode(&RecordBatch::new_empty(Arc::clone(&schema)))?)?;
+                shown = Arc::clone(&schema);
+                if parsed.format == Format::Parquet {
+                    shown = with_latest_names(&root, &schema).await?;
+                }
+                let mut encoder = encoder_of(&parsed, &shown, has_header)?;
+                write_results(&encoder.encode(&RecordBatch::new_empty(Arc::clone(&shown)))?)?;
                 (schema, Some(encoder))
             };
         let partition_by =
@@ -180,7 +189,7 @@ impl Reader {
         };
         let context = ConnectorContext { storage, clock: Arc::new(SystemClock) };
         let known_columns = found.columns.iter().map(|(name, _)| name.clone()).collect();
-        Ok(Some(Self { root, feed: Feed::new(&table, &context)?, known_columns, encoder }))
+        Ok(Some(Self { root, feed: Feed::new(&table, &context)?, known_columns, encoder, shown }))
     }
 
     /// Returns whether there were any.
@@ -235,7 +244,10 @@ impl Reader {
 
     fn print(&mut self, rows: &RecordBatch) -> Result<()> {
         if let Some(encoder) = &mut self.encoder {
-            return write_results(&encoder.encode(rows)?);
+            let rows =
+                record_batch(Arc::clone(&self.shown), rows.columns().to_vec(), rows.num_rows());
+            let rows = rows.map_err(|error| rainstorm_core::Error::compute("print rows", error))?;
+            return write_results(&encoder.encode(&rows)?);
         }
         let lines = rows.column(0).as_string_view().iter().flatten();
         write_results(lines.flat_map(|line| [line, "\n"]).collect::<String>().as_bytes())
@@ -252,6 +264,20 @@ fn schema_of(table: &InferredTable, is_csv: bool) -> Result<Arc<Schema>> {
         Ok(Field::new(name, data_type, true))
     };
     Ok(Arc::new(Schema::new(table.columns.iter().map(field).collect::<Result<Vec<_>>>()?)))
+}
+
+/// The files of a table are read by the ids of its columns. Returns the columns with the names in the last file.
+async fn with_latest_names(root: &TableRoot, columns: &Schema) -> Result<Arc<Schema>> {
+    let mut stored = Fields::empty();
+    if let Some(file) = root.files().await?.pop() {
+        let name = root.display(&file.location);
+        stored = ParquetFile::open_all(root.parquet_bytes(file), &name).await?.fields().clone();
+    }
+    let named = |field: &FieldRef| {
+        let name = stored.find(field.name()).map_or(&**field.name(), |(_, own)| shown_name(own));
+        Field::clone(field).with_name(name)
+    };
+    Ok(Arc::new(Schema::new(columns.fields().iter().map(named).collect::<Fields>())))
 }
 
 /// CSV and JSON keep their format. Other formats become CSV, or JSON if they have nested columns.

@@ -5,12 +5,11 @@ use std::sync::Arc;
 use arrow::datatypes::{DECIMAL128_MAX_PRECISION, DataType, Field, FieldRef, Fields, TimeUnit};
 use object_store::ObjectMeta;
 use parquet::arrow::arrow_reader::{ArrowReaderMetadata, ArrowReaderOptions};
-use parquet::file::metadata::RowGroupMetaData;
 use parquet::file::statistics::Statistics;
 use rainstorm_core::format::notes::InputNotes;
 use rainstorm_core::wording::type_sql;
 use rainstorm_core::{Error, Result};
-use rainstorm_formats::{ParquetBytes, ParquetFile, SAMPLE_HINT, is_fine_time};
+use rainstorm_formats::{ParquetFile, SAMPLE_HINT, is_fine_time};
 use rainstorm_table::table_root::TableRoot;
 
 use super::SEQUENCE;
@@ -51,7 +50,7 @@ pub(super) async fn columns(
 
 /// Returns the columns of a file, and the names of those with [`fine_times`].
 async fn footer_of(root: &TableRoot, file: &ObjectMeta) -> Result<(Fields, Vec<String>)> {
-    let mut reader = ParquetBytes::new(Arc::clone(&root.store), file.clone());
+    let mut reader = root.parquet_bytes(file.clone());
     let metadata = ArrowReaderMetadata::load_async(&mut reader, ArrowReaderOptions::new()).await;
     let metadata = metadata.map_err(|error| {
         refused(&root.display(&file.location), &format!("it cannot be read as Parquet: {error}"))
@@ -63,9 +62,10 @@ async fn footer_of(root: &TableRoot, file: &ObjectMeta) -> Result<(Fields, Vec<S
 fn fine_times(footer: &ArrowReaderMetadata) -> Vec<String> {
     let is_fine = |field: &&FieldRef| {
         let DataType::Time64(unit) = field.data_type() else { return false };
-        let chunks = footer.metadata().row_groups().iter().flat_map(RowGroupMetaData::columns);
-        let mut chunks = chunks.filter(|it| it.column_path().parts() == [field.name().as_str()]);
-        chunks.any(|chunk| {
+        let mut leaves = footer.parquet_schema().columns().iter();
+        let leaf = leaves.position(|leaf| leaf.path().parts() == [field.name().as_str()]);
+        let groups = footer.metadata().row_groups().iter();
+        groups.filter_map(|group| Some(group.column(leaf?))).any(|chunk| {
             let Some(Statistics::Int64(range)) = chunk.statistics() else { return false };
             range.min_opt().into_iter().chain(range.max_opt()).any(|it| is_fine_time(*it, *unit))
         })

@@ -7,6 +7,7 @@ use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef};
 use async_trait::async_trait;
 use datafusion::common::ScalarValue;
 use object_store::ObjectMeta;
+use parquet::arrow::arrow_reader::ArrowReaderOptions;
 use rainstorm_core::connector::stored_columns::fill_of;
 use rainstorm_core::connector::{ConnectorContext, Read, RowDetails, SplitReader, TableLayout};
 use rainstorm_core::format::notes::InputNotes;
@@ -71,17 +72,18 @@ impl OpenFile {
             let file = TextFile { origin: TextOrigin::File(root, meta), options: wanted.options };
             return Self::open_text(&file, folders, position, wanted).await.map(Some);
         }
+        let open = |is_filtered| {
+            let bytes = root.parquet_bytes(meta.clone());
+            ParquetFile::open_footer(bytes, &name, ArrowReaderOptions::new(), is_filtered)
+        };
         if !wanted.options.added_columns.is_empty() {
             let InFile::Rows(_) = wanted.predicates.in_file(&folders)? else { return Ok(None) };
-            let file =
-                ParquetFile::open_whole(Arc::clone(&root.store), meta.clone(), &name).await?;
-            let lacking = lacking_added(file.fields(), &folders, wanted)?;
+            let lacking = lacking_added(open(false).await?.stored_fields(), &folders, wanted)?;
             folders.extend(lacking);
         }
         let InFile::Rows(predicate) = wanted.predicates.in_file(&folders)? else { return Ok(None) };
         let (projection, in_file) = plan(&with_order(folders, &name, position, wanted), wanted);
-        let store = Arc::clone(&root.store);
-        let mut file = ParquetFile::open(store, meta, &name, &in_file, predicate).await?;
+        let mut file = open(predicate.is_some()).await?.select(&in_file, predicate).await?;
         if wanted.options.values.is_inferred {
             file.set_inferred(compare_footer(&file, wanted.table_schema.fields())?);
         }
