@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use rainstorm_binder::infer;
 use rainstorm_binder::resolve::{resolve_query, resolve_result};
-use rainstorm_catalog::{Relation, RelationKind, TableDefinition};
+use rainstorm_catalog::{Catalog, Relation, RelationKind, TableDefinition};
 use rainstorm_core::connector::Connector;
 use rainstorm_core::connector::files::ExportSpec;
+use rainstorm_core::connector::maintenance::Maintenance;
+use rainstorm_core::connector::stored_columns::required_in_files;
 use rainstorm_optimizer::query::{self, BoundInsert, BoundWrite};
 use rainstorm_optimizer::steps::{CreatedTable, Step};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unplanned};
@@ -127,22 +129,41 @@ impl ScriptPlanner<'_> {
         span: Span,
     ) -> Result<(), SqlErrors> {
         let table = self.changed_table(&name.name)?;
-        let step = query::plan_maintenance(self.context(), &table, clause, name.name.span)?;
+        let mut step = query::plan_maintenance(self.context(), &table, clause, name.name.span)?;
+        let mut has_former_names = false;
+        if let Step::Maintain(sink, Maintenance::Compact) = &mut step {
+            if self.decides_columns_of_files(&table) {
+                let dropped = &table.attributes.dropped_columns;
+                sink.schema = Arc::new(required_in_files(&sink.schema, dropped));
+            } else {
+                has_former_names = !table.attributes.stored.is_empty();
+            }
+        }
         self.flush()?;
         self.check_reached(span)?;
         self.push(step);
-        let renamed =
-            table.physical_columns().find(|column| table.id_of(&column.name) != column.name);
-        if let Some(column) = renamed.filter(|_| matches!(clause, MaintenanceClause::Compact)) {
-            let name = &column.name;
+        if has_former_names {
             let message = format!(
-                "the files of '{}' have column '{name}' under the name '{}'; for other programs, write them with COPY … TO",
-                table.name,
-                table.id_of(name)
+                "the files of '{}' keep their former columns; for other programs, write them with COPY … TO",
+                table.name
             );
             self.push(Step::Warning { message });
         }
         Ok(())
+    }
+
+    /// Returns whether a table is managed and in Parquet, and no other table of its directory knows of other changes
+    /// to its columns.
+    fn decides_columns_of_files(&self, table: &TableDefinition) -> bool {
+        let mut tables = self.session.layers().flat_map(Catalog::tables);
+        let differs = |other: &Arc<TableDefinition>| {
+            let (own, others) = (&table.attributes, &other.attributes);
+            other.options.get("path") == table.options.get("path")
+                && (own.stored != others.stored || own.dropped_columns != others.dropped_columns)
+        };
+        query::is_writable(table)
+            && table.options.get("format").is_some_and(|format| format == "parquet")
+            && !tables.any(differs)
     }
 
     fn create_as(

@@ -1,10 +1,12 @@
 //! Rewrites the small files of a table as fewer, larger ones.
 //!
 //! The `policy` chooses neighboring files, `layout` checks that they can be joined, and each merge
-//! is one commit. `keyed` compacts the upserts of a table with a primary key.
+//! is one commit. `keyed` compacts the upserts of a table with a primary key, and `outdated` gives
+//! files the present columns.
 
 pub mod keyed;
 mod layout;
+pub(crate) mod outdated;
 pub mod policy;
 
 use std::collections::BTreeMap;
@@ -193,7 +195,7 @@ async fn merge(
 ) -> Result<Result<Option<String>, String>> {
     let level = files.iter().map(Entry::level).max().unwrap_or(0).saturating_add(1);
     let inputs = files.iter().map(|entry| Input::whole(*entry, header)).collect();
-    let added = match splice(snapshot.root(), inputs, level).await? {
+    let added = match splice(snapshot.root(), inputs, level, None).await? {
         Ok(added) => added,
         Err(name) => return Ok(Err(name)),
     };

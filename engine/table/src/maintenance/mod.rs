@@ -29,7 +29,9 @@ pub use self::settings::Settings;
 use super::commit::log::Entry;
 use super::commit::record::Reason;
 use super::commit::snapshot::{Edit, Snapshot};
+use super::compaction::keyed::plan::Choice;
 use super::compaction::keyed::{FileSource, KeyedRequest, KeyedTable};
+use super::compaction::outdated::PresentColumns;
 use super::compaction::{self, Policy, Request};
 use super::leases::{FileLeases, Leased};
 use super::options::Options;
@@ -93,12 +95,40 @@ impl Maintainer {
         self.context.clock.now_ms()
     }
 
+    fn file_bytes(&self) -> u64 {
+        self.settings.file_bytes.unwrap_or(self.options.file_bytes)
+    }
+
+    /// Gives the files of a managed relation its present columns. Returns how many cannot get them.
+    async fn rewrite_outdated(&self, snapshot: &mut Snapshot) -> Result<usize> {
+        let Some(present) = PresentColumns::of(&self.spec) else { return Ok(0) };
+        let keyed = KeyedTable::of(&self.spec, &self.context, self.file_source);
+        let mut tried = BTreeSet::new();
+        // A concurrent compaction may replace files with others that are outdated.
+        for _ in 0..statements::ATTEMPTS_MAX {
+            let names = present.outdated_files(snapshot).await?;
+            if names.is_subset(&tried) {
+                return Ok(names.len());
+            }
+            if let Some(keyed) = &keyed {
+                let choice = Choice::Named(&names);
+                Box::pin(keyed.compact_partitions(snapshot, choice, self.file_bytes())).await?;
+            }
+            present.rewrite(snapshot, &names, &self.context.clock).await?;
+            // Files whose types differed can be joined now.
+            Box::pin(self.compact(snapshot, Policy::Now)).await?;
+            snapshot.refresh().await?;
+            tried.extend(names);
+        }
+        Err(self.kept_changing())
+    }
+
     /// Merges small files, after compacting the deltas of a primary-key table by key.
     async fn compact(&self, snapshot: &mut Snapshot, policy: Policy) -> Result<()> {
         let request = Request {
             options: &self.options,
             schema: &self.spec.schema,
-            file_bytes: self.settings.file_bytes.unwrap_or(self.options.file_bytes),
+            file_bytes: self.file_bytes(),
             policy,
             clock: &self.context.clock,
             span: self.settings.retention.as_ref().map(Retention::file_span),
@@ -207,9 +237,9 @@ impl Maintainer {
             !snapshot.is_empty() && self.settings.auto_compaction.unwrap_or(snapshot.is_new());
         let keyed = KeyedTable::of(&self.spec, &self.context, self.file_source);
         let Some(keyed) = keyed.filter(|_| is_allowed) else { return Ok(()) };
-        let file_bytes = self.settings.file_bytes.unwrap_or(self.options.file_bytes);
-        let request = KeyedRequest { file_bytes, grace: self.settings.grace_period, is_now: true };
-        Box::pin(keyed.compact_partitions(&mut snapshot, request)).await.map(drop)
+        let compaction =
+            keyed.compact_partitions(&mut snapshot, Choice::AllDeltas, self.file_bytes());
+        Box::pin(compaction).await.map(drop)
     }
 
     /// Runs the second half of a round.

@@ -101,7 +101,13 @@ impl Maintainer {
         let before = snapshot.entries().len();
         let expired = self.expire(snapshot, &mut Modified::new()).await?;
         self.compact(snapshot, Policy::Now).await?;
-        let done = format!("{} before, {} after", count(before, "file"), snapshot.entries().len());
+        let outdated = Box::pin(self.rewrite_outdated(snapshot)).await?;
+        let mut done =
+            format!("{} before, {} after", count(before, "file"), snapshot.entries().len());
+        if outdated > 0 {
+            done =
+                format!("{done}; could not give {} the present columns", count(outdated, "file"));
+        }
         Ok(if expired == 0 { done } else { format!("{done}; retention removed {expired}") })
     }
 

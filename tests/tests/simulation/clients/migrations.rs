@@ -70,7 +70,7 @@ async fn first_column(client: &mut Client, query: &str) -> Vec<String> {
     names
 }
 
-/// Writes a row, and then renames, widens, adds or drops a column.
+/// Writes a row, and then renames, widens, adds or drops a column. It may then rewrite the files.
 pub(super) async fn migrate_at_random(client: &mut Client) {
     let world = client.world;
     let names = names(client).await;
@@ -91,11 +91,13 @@ pub(super) async fn migrate_at_random(client: &mut Client) {
         None if letter != 's' => format!("DROP COLUMN {name}"),
         _ => format!("ADD COLUMN {added}{suffix} {added_type} DEFAULT {default}"),
     };
-    for sql in [
+    let statements = [
         format!("DELETE FROM mixed WHERE id = {id}"),
         format!("INSERT INTO mixed (id, {}) VALUES ({id}, {values})", names[..5].join(", ")),
         format!("ALTER TABLE mixed {action}"),
-    ] {
+    ];
+    let compaction = world.chance(0.3).then(|| "ALTER TABLE mixed COMPACT".to_owned());
+    for sql in statements.into_iter().chain(compaction) {
         // The column may have an even wider type already, and narrowing it would rewrite the table.
         if let Err(error) = client.execute(&sql).await
             && !error.message.contains("rewrites the table")

@@ -81,7 +81,7 @@ impl Committer<'_> {
         let mut parts = Vec::new();
         for runs in ranges {
             let input = Input::runs_of(entry, provenance.clone(), vec![runs]);
-            match splice::splice(self.root, vec![input], entry.level()).await? {
+            match splice::splice(self.root, vec![input], entry.level(), None).await? {
                 Ok(part) => parts.push(part),
                 Err(name) => return self.check_left(entry.name, &name).await,
             }

@@ -99,7 +99,7 @@ impl Committer<'_> {
             }
             let input =
                 Input::runs_of(entry, provenance, kept.into_iter().map(|it| it.1).collect());
-            match splice::splice(self.root, vec![input], entry.level()).await? {
+            match splice::splice(self.root, vec![input], entry.level(), None).await? {
                 Ok(added) => commit.files.push(Added { index: commit.files.len() as u64, ..added }),
                 Err(name) => return Ok(Err(name)),
             }

@@ -22,6 +22,7 @@ use super::locations;
 use super::log::Entry;
 use super::provenance::{self, Provenance, Run, Span, base_name, in_folder};
 use super::record::{Added, TableFile};
+use crate::compaction::outdated::PresentColumns;
 use crate::table_root::{TableRoot, version_hash};
 use crate::write::writer::join;
 
@@ -129,12 +130,14 @@ impl Copier {
 
 /// Writes the rows of `inputs` to a new file in their folder, under its unplaced name. They must
 /// have the same extensions and CSV header, and Parquet columns of one name must have one type.
+/// A Parquet file gets the `present` columns, if they are given.
 ///
 /// Returns the file for a commit, or else the name of a file that is needed and gone.
 pub(crate) async fn splice(
     root: &TableRoot,
     inputs: Vec<Input<'_>>,
     level: u32,
+    present: Option<&PresentColumns>,
 ) -> Result<Result<Added, String>> {
     let nothing = || Error::Internal("there are no rows to compact".to_owned());
     let (first, header) = inputs.first().map(|it| (it.entry, it.header)).ok_or_else(nothing)?;
@@ -154,7 +157,7 @@ pub(crate) async fn splice(
     let writer = BufWriter::with_capacity(Arc::clone(&root.store), path.clone(), UPLOAD_BYTES);
     let writer = writer.with_max_concurrency(UPLOADS_AT_ONCE);
     let mut upload = Upload { writer, name: root.display(&path), bytes: 0 };
-    let provenance = match write(root, inputs, &files, header, &mut upload).await {
+    let provenance = match write(root, inputs, &files, header, present, &mut upload).await {
         Ok(Ok(provenance)) => provenance,
         Ok(Err(gone)) => return upload.abort(Ok(Err(gone))).await,
         Err(error) => return upload.abort(Err(error)).await,
@@ -188,13 +191,14 @@ async fn write(
     inputs: Vec<Input<'_>>,
     files: &[Opened],
     header: u64,
+    present: Option<&PresentColumns>,
     upload: &mut Upload,
 ) -> Result<Result<Provenance, String>> {
     let mut copier = match files.first() {
         Some(first) if extensions(first.meta.location.as_ref()) != ".parquet" => {
             Copier::Text(Box::new(TextCopy::new(first, header, upload).await?))
         }
-        _ => Copier::Parquet(Box::new(ParquetCopy::new(files).await?)),
+        _ => Copier::Parquet(Box::new(ParquetCopy::new(files, present).await?)),
     };
     let (mut provenance, mut lines) = (Provenance { header, ..Provenance::default() }, 0);
     for (Input { entry, mut runs, .. }, file) in inputs.into_iter().zip(files) {

@@ -7,11 +7,12 @@ use arrow::array::RecordBatch;
 use arrow::datatypes::{FieldRef, Fields, Schema, SchemaRef};
 use futures::{StreamExt, TryStreamExt};
 use rainstorm_core::batch::record_batch;
-use rainstorm_core::connector::stored_columns::filled;
+use rainstorm_core::connector::stored_columns::{exact_cast, filled};
 use rainstorm_core::{Error, Result};
 use rainstorm_formats::{Compression, CsvStyle, Encoder, Format, ParquetFile};
 
 use super::{OPENS_AT_ONCE, Opened, Upload};
+use crate::compaction::outdated::PresentColumns;
 
 /// Returns the columns that a file stores.
 pub(crate) async fn columns(file: &Opened) -> Result<Fields> {
@@ -19,17 +20,18 @@ pub(crate) async fn columns(file: &Opened) -> Result<Fields> {
 }
 
 async fn open(file: &Opened) -> Result<ParquetFile> {
-    ParquetFile::open_whole(Arc::clone(&file.root.store), file.meta.clone(), &file.name()).await
+    ParquetFile::open_all(file.root.parquet_bytes(file.meta.clone()), &file.name()).await
 }
 
 /// Returns the columns of both files, or `None` if they disagree about a type. A column that one
-/// of them lacks is nullable.
+/// of them lacks is nullable, and one that both have is shown under its name in `other`.
 pub(crate) fn union(one: &Fields, other: &Fields) -> Option<Fields> {
     let nullable = |field: &FieldRef| Arc::new(field.as_ref().clone().with_nullable(true));
     let merged = |field: &FieldRef| match other.find(field.name()) {
         Some((_, same)) if same.data_type() != field.data_type() => None,
-        Some((_, same)) if !same.is_nullable() => Some(Arc::clone(field)),
-        _ => Some(nullable(field)),
+        Some((_, same)) if field.is_nullable() => Some(nullable(same)),
+        Some((_, same)) => Some(Arc::clone(same)),
+        None => Some(nullable(field)),
     };
     let added = other.iter().filter(|field| one.find(field.name()).is_none());
     one.iter().map(merged).chain(added.map(|field| Some(nullable(field)))).collect()
@@ -42,7 +44,7 @@ pub(super) struct ParquetCopy {
 }
 
 impl ParquetCopy {
-    pub(super) async fn new(files: &[Opened]) -> Result<Self> {
+    pub(super) async fn new(files: &[Opened], present: Option<&PresentColumns>) -> Result<Self> {
         let mut all: Option<Fields> = None;
         let reads: Vec<_> = files.iter().map(columns).collect();
         let read: Vec<_> =
@@ -50,7 +52,9 @@ impl ParquetCopy {
         for (file, own) in files.iter().zip(read) {
             all = Some(union(all.as_ref().unwrap_or(&own), &own).ok_or_else(|| file.changed())?);
         }
-        let schema = Arc::new(Schema::new(all.unwrap_or_default()));
+        let all = all.unwrap_or_default();
+        let fields = present.map(|present| present.in_place_of(&all)).unwrap_or(all);
+        let schema = Arc::new(Schema::new(fields));
         let encoder =
             Encoder::new(Format::Parquet, &CsvStyle::default(), Compression::None, &schema)?;
         Ok(Self { schema, encoder })
@@ -78,10 +82,10 @@ impl ParquetCopy {
         Ok(copied)
     }
 
-    /// Fills the columns that the rows lack. The files that have such a column record its fill.
+    /// Widens types, and fills the columns that the rows lack. The field of such a column has its fill.
     fn widened(&self, rows: &RecordBatch) -> Result<RecordBatch> {
         let column = |field: &FieldRef| match rows.column_by_name(field.name()) {
-            Some(column) => Ok(Arc::clone(column)),
+            Some(column) => Ok(exact_cast(column, field.data_type())?),
             None => Ok(filled(field, rows.num_rows())?),
         };
         let columns = self.schema.fields().iter().map(column).collect::<Result<_, _>>();

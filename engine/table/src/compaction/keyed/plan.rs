@@ -1,5 +1,6 @@
 //! Chooses the files to compact, and the deletion files to remove.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 
 use rainstorm_core::time::TimestampMs;
@@ -21,6 +22,31 @@ const ROWS_PER_DELETION_MIN: u64 = 4;
 /// The most deletion files of a partition that outlast the grace period.
 const DELETION_FILES_MAX: usize = 16;
 
+/// Which files are compacted.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Choice<'a> {
+    /// Deltas that have accumulated.
+    Background,
+    AllDeltas,
+    /// The files with these names, even if they are a base without deltas.
+    Named(&'a BTreeSet<String>),
+}
+
+impl Choice<'_> {
+    pub(super) fn is_now(self) -> bool {
+        !matches!(self, Self::Background)
+    }
+
+    /// Returns whether consecutive files, or some of them, may be due.
+    pub(super) fn may_include(self, files: &[Entry<'_>]) -> bool {
+        match self {
+            Self::Background => has_enough_deltas(files),
+            Self::AllDeltas => base_files(files) < files.len(),
+            Self::Named(names) => files.iter().any(|file| names.contains(file.name)),
+        }
+    }
+}
+
 /// Returns whether a file is a deletion file.
 pub fn has_only_deletions(file: &Entry<'_>) -> bool {
     file.is_compacted_by_key() && Kind::of(file.name) == Kind::Deletions
@@ -41,7 +67,7 @@ fn split_base<'s, 'a>(files: &'s [Entry<'a>]) -> (&'s [Entry<'a>], &'s [Entry<'a
 
 /// Returns whether the deltas among some files are enough for a background compaction, regardless
 /// of the base.
-pub(super) fn has_enough_deltas(files: &[Entry<'_>]) -> bool {
+fn has_enough_deltas(files: &[Entry<'_>]) -> bool {
     let (_, deltas) = split_base(files);
     deltas.len() >= DELTA_FILES_MIN
         || rows(deltas) >= DELTA_ROWS_MIN
@@ -53,7 +79,7 @@ pub(super) fn has_enough_deltas(files: &[Entry<'_>]) -> bool {
 pub(super) fn due_ranges(
     files: &[Entry<'_>],
     groups: &[Option<RollbackGroup>],
-    is_now: bool,
+    choice: Choice<'_>,
 ) -> Vec<Range<usize>> {
     let is_due = |range: &Range<usize>| {
         let files = &files[range.clone()];
@@ -61,7 +87,7 @@ pub(super) fn due_ranges(
         let bytes = |files: &[Entry<'_>]| files.iter().map(|it| it.bytes).sum::<u64>();
         let are_large = rows(deltas) * BASE_PER_DELTAS >= rows(base)
             || bytes(deltas) * BASE_PER_DELTAS >= bytes(base);
-        if is_now { base_files(files) < files.len() } else { are_large && has_enough_deltas(files) }
+        (choice.is_now() || are_large) && choice.may_include(files)
     };
     let ranges = stretches(groups.iter()).into_iter().filter(|(group, _)| group.is_some());
     ranges.map(|(_, range)| range).filter(is_due).collect()

@@ -8,7 +8,7 @@ use rainstorm_core::{Error, Result};
 use rainstorm_macros::boxed;
 
 use super::base::Target;
-use super::plan::{base_files, due_ranges, expired, has_enough_deltas, has_only_deletions};
+use super::plan::{Choice, base_files, due_ranges, expired, has_only_deletions};
 use super::rewrite::KeyedCompaction;
 use super::table::KeyedTable;
 use crate::commit::log::Entry;
@@ -52,7 +52,8 @@ impl KeyedTable {
         snapshot: &mut Snapshot,
         request: KeyedRequest,
     ) -> Result<(usize, usize)> {
-        let counts = self.compact_partitions(snapshot, request).await?;
+        let choice = if request.is_now { Choice::AllDeltas } else { Choice::Background };
+        let counts = self.compact_partitions(snapshot, choice, request.file_bytes).await?;
         self.remove_deletions(snapshot, request).await?;
         Ok(counts)
     }
@@ -60,17 +61,17 @@ impl KeyedTable {
     pub(crate) async fn compact_partitions(
         &self,
         snapshot: &mut Snapshot,
-        request: KeyedRequest,
+        choice: Choice<'_>,
+        file_bytes: u64,
     ) -> Result<(usize, usize)> {
         let (mut replaced, mut added) = (0, 0);
         let root = snapshot.root().clone();
         for Planned { folder, names, base_files, is_first, authors } in
-            self.plan(snapshot, request.is_now).await?
+            self.plan(snapshot, choice).await?
         {
             if self.is_being_overwritten(snapshot).await? {
                 return Ok((replaced, added));
             }
-            let file_bytes = request.file_bytes;
             let target = Target { table: self, root: &root, folder: &folder, file_bytes };
             let compaction = KeyedCompaction {
                 target,
@@ -83,7 +84,7 @@ impl KeyedTable {
             let files = match compaction.run().await {
                 Ok(Some(files)) => files,
                 Ok(None) => continue,
-                Err(error) if request.is_now => return Err(error),
+                Err(error) if choice.is_now() => return Err(error),
                 // The deltas can still be concatenated, and other partitions compacted.
                 Err(error) => {
                     tracing::warn!(table = root.url(), folder, %error, "could not compact upserts");
@@ -103,15 +104,17 @@ impl KeyedTable {
         Ok((replaced, added))
     }
 
-    async fn plan(&self, snapshot: &Snapshot, is_now: bool) -> Result<Vec<Planned>> {
-        let Some(since) = self.keyed_since(snapshot, is_now)? else { return Ok(Vec::new()) };
+    async fn plan(&self, snapshot: &Snapshot, choice: Choice<'_>) -> Result<Vec<Planned>> {
+        let Some(since) = self.keyed_since(snapshot, choice.is_now())? else {
+            return Ok(Vec::new());
+        };
         let mut partitions = partitions(snapshot);
         if !partitions.keys().all(|folder| self.is_own_folder(folder)) {
             return Ok(Vec::new());
         }
         partitions.retain(|_, files| {
             files.retain(|file| !has_only_deletions(file));
-            if is_now { base_files(files) < files.len() } else { has_enough_deltas(files) }
+            choice.may_include(files)
         });
         if partitions.is_empty() {
             return Ok(Vec::new());
@@ -125,7 +128,7 @@ impl KeyedTable {
                 groups.push(rollback_group(file, &own, &writers, snapshot).filter(|_| has_key));
                 authors.push(own);
             }
-            for range in due_ranges(&files, &groups, is_now) {
+            for range in due_ranges(&files, &groups, choice) {
                 let files = &files[range.clone()];
                 let mut names: Vec<_> = files.iter().map(|it| it.name.to_owned()).collect();
                 let (base_files, is_first) = (base_files(files), range.start == 0);
