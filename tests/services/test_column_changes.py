@@ -4,6 +4,7 @@ import random
 import time
 from contextlib import closing
 
+import duckdb
 import psycopg
 import pytest
 from database import Database
@@ -140,6 +141,59 @@ def test_a_change_in_place_writes_no_file_and_keeps_the_history(rainstorm):
     assert sql(f"SELECT m, n FROM t AS OF {before}").fetchall() == [(2, 9)]
     sql("DECLARE changes CURSOR WITH HOLD FOR SUBSCRIBE t (m, n) WHERE m = 3 AND n = 9")
     assert sql("FETCH 1 changes").fetchone()[2:] == (3, 9)
+
+
+@pytest.mark.parametrize(
+    "definition",
+    ["id INT PRIMARY KEY, {})", "id INT, {})", "id INT, {}) PARTITIONED BY (id)"],
+    ids=["keyed", "plain", "partitioned"],
+)
+def test_compact_gives_other_programs_the_present_columns(rainstorm, definition):
+    sql = Database(rainstorm).connect().execute
+    columns = "a INT, b ARRAY<STRING>, gone INT, price DECIMAL(4, 1), pause INTERVAL"
+    sql(f"CREATE TABLE t ({definition.format(columns)}")
+    sql("INSERT INTO t VALUES (1, 10, ARRAY['x'], 0, 1.5, INTERVAL '1' DAY); ALTER TABLE t COMPACT")
+    sql("CREATE MATERIALIZED VIEW total AS SELECT SUM(a) AS total FROM t")
+    sql("ALTER TABLE t RENAME a TO c; ALTER TABLE t RENAME b TO a; ALTER TABLE t RENAME c TO b")
+    sql("ALTER TABLE t DROP gone; ALTER TABLE t ADD gone STRING DEFAULT 'new'")
+    sql("ALTER TABLE t ALTER price TYPE DECIMAL(9, 3); ALTER TABLE t RENAME pause TO wait")
+    query = "SELECT id, b, a[1], CAST(price AS VARCHAR), gone FROM {} WHERE b > 0 ORDER BY id"
+    rows = [(1, 10, "x", "1.500", "new")]
+
+    def check():
+        message = rainstorm.run("sql", "-c", "ALTER TABLE t COMPACT")
+        assert "could not" not in message
+        copy = rainstorm.directory / f"copy{len(rows)}"
+        directory = sql(FILES).fetchone()[0].split("/")[2]
+        rainstorm.run("fs", "get", "-r", f"/tables/{directory}", str(copy))
+        assert duckdb.sql(query.format(f"'{copy}/**/*.parquet'")).fetchall() == rows
+        for name in "t", f"'{copy}'", f"'sdfs:///tables/{directory}'":
+            assert sql(query.format(name)).fetchall() == rows, name
+        files = sql(FILES).fetchall()
+        sql("ALTER TABLE t COMPACT")
+        assert sql(FILES).fetchall() == files
+
+    check()
+    sql("INSERT INTO t VALUES (2, 20, ARRAY['y'], 123456.789, NULL, NULL); FLUSH")
+    rows.append((2, 20, "y", "123456.789", None))
+    check()
+    assert sql("SELECT total FROM total").fetchall() == [(30,)]
+    assert sql("SELECT id FROM t WHERE wait = INTERVAL '1' DAY").fetchall() == [(1,)]
+
+
+def test_copies_and_listings_of_a_table_have_the_present_names(rainstorm):
+    sql = Database(rainstorm).connect().execute
+    sql("CREATE TABLE t (a INT, b INT, c INT); INSERT INTO t VALUES (1, 2, 3)")
+    sql("ALTER TABLE t RENAME a TO x; ALTER TABLE t RENAME b TO a; ALTER TABLE t RENAME x TO b")
+    sql("ALTER TABLE t DROP c; ALTER TABLE t ADD c INT DEFAULT 7; ALTER TABLE t COMPACT")
+    directory = sql(FILES).fetchone()[0].rpartition("/")[0]
+    assert rainstorm.run("fs", "cat", directory) == "b,a,c\n1,2,7\n"
+    for kind in "parquet", "json":
+        path = rainstorm.directory / kind
+        sql(f"CREATE TABLE of_{kind} WITH ('path' = '{path}', 'format' = '{kind}') LIKE t")
+        sql(f"INSERT INTO of_{kind} (a, b, c) VALUES (10, 20, 30)")
+        assert sql(f"SELECT a, b, c FROM of_{kind}").fetchall() == [(10, 20, 30)]
+        assert duckdb.sql(f"SELECT a, b, c FROM '{path}/*.{kind}'").fetchall() == [(10, 20, 30)]
 
 
 def test_other_definitions_of_the_files_see_the_present_columns(rainstorm):

@@ -240,7 +240,10 @@ fn check_changeable(table: &TableDefinition, key: &str, span: Span) -> Result<()
         TableOption { key: key.to_owned(), value: String::new(), key_span: span, value_span: span };
     // Its files would have two formats.
     let is_stored = key == "format" && table.managed().is_some_and(|relation| !relation.is_log);
+    // Other files would not know the ids of its columns.
+    let has_ids = key == "path" && table.has_renamed_columns();
     if !is_stored
+        && !has_ids
         && !["connector", DIALECT].contains(&key)
         && !option.is_constraint()
         && !rainstorm_binder::hidden_options::is_hidden(key)

@@ -46,6 +46,10 @@ pub(super) fn template(
         };
         copy.attributes.indexes = constraints.map(renamed).collect();
     }
+    let own_path = create.options.iter().find(|option| option.key == "path");
+    if own_path.zip(table.options.get("path")).is_some_and(|(own, of)| !own.value.starts_with(of)) {
+        copy.forget_ids();
+    }
     check_conflicts(table, create)?;
     apply_strategies(&mut copy, create);
     if table.dialect() != context.semantics().dialect {

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use arrow::datatypes::{Field, FieldRef, Fields, Schema, SchemaRef};
-use rainstorm_core::connector::stored_columns;
+use rainstorm_core::connector::{Connector, stored_columns};
 use serde::{Deserialize, Serialize};
 use sqlparser::ast::{Expr, Ident};
 
@@ -75,6 +75,12 @@ impl TableDefinition {
         self.attributes.stored.values().any(|stored| stored.id.is_some())
     }
 
+    /// Returns those ids by the names of their columns.
+    pub fn ids_of_renamed(&self) -> BTreeMap<String, String> {
+        let stored = self.attributes.stored.iter();
+        stored.filter_map(|(name, stored)| Some((name.clone(), stored.id.clone()?))).collect()
+    }
+
     /// Returns the text of a column's fill.
     pub fn fill_of(&self, column: &str) -> Option<&str> {
         self.attributes.stored.get(column)?.fill.as_deref()
@@ -124,6 +130,19 @@ impl TableDefinition {
             );
         }
         self.attributes.dropped_columns.clone_from(&other.attributes.dropped_columns);
+    }
+
+    /// Makes each column's name its id, for a copy of the definition that gets other files.
+    pub fn forget_ids(&mut self) {
+        let key = self.implementation().and_then(Connector::added_columns_option);
+        if let Some((key, ids)) = key.and_then(|key| self.options.get_key_value(key)) {
+            let names: Vec<_> = ids.split(';').map(|id| self.name_of(id)).collect();
+            self.options.insert(key.clone(), names.join(";"));
+        }
+        for name in self.ids_of_renamed().into_keys() {
+            self.set_id(&name, &name);
+        }
+        self.attributes.dropped_columns.clear();
     }
 
     /// Renames columns everywhere but in the SQL of its CHECK constraints. They keep their ids.
