@@ -35,7 +35,7 @@ pub use self::names::{
 };
 pub use self::objects::{
     Access, Catalog, Change, Conflict, DefaultGrants, Difference, EVERYONE, Grants, Inherited,
-    Mention, Namespace, ObjectKind, Privilege, TABLE_OPTIONS, Unreadable, in_syntax,
+    Mention, Namespace, ObjectKind, Privilege, Reference, TABLE_OPTIONS, Unreadable, in_syntax,
     possible_dependents,
 };
 

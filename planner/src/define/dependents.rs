@@ -53,7 +53,7 @@ impl Definer<'_> {
         let shared = Session { temporary: Catalog::default(), ..session.clone() };
         let materialized = object.materialized_views(&session.catalog);
         let depends = |relation: &&Relation| match relation {
-            Relation::View(view) if matches!(object, Dependency::Relation(name) if view.objects().contains(name)) => {
+            Relation::View(view) if matches!(object, Dependency::Relation(name) if view.is_postgres() && view.objects().contains(name)) => {
                 true
             }
             Relation::View(view) => {

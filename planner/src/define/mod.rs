@@ -1,6 +1,7 @@
 //! Applies CREATE, ALTER and DROP to a session's catalogs.
 
 mod alter;
+mod captures;
 mod comment;
 mod constraints;
 mod declarations;
@@ -34,6 +35,7 @@ use rainstorm_parser::syntax::{
 };
 use sqlparser::ast::{Ident, Query};
 
+pub(crate) use self::captures::spell_out_similar;
 pub(crate) use self::comment::set_comment;
 pub(crate) use self::declarations::{column_name, foreign_key_warnings, with_enum_columns};
 pub(crate) use self::dependents::{Dependency, check_views_intact};
@@ -41,7 +43,7 @@ pub(crate) use self::from_query::{TableFromQuery, chosen_directory, is_managed};
 use self::function::is_reserved;
 pub(crate) use self::log::log_of;
 pub(crate) use self::migration::{Migration, Origin};
-pub(crate) use self::rename::Renaming;
+pub(crate) use self::rename::{Renaming, with_query};
 
 /// Executes CREATE statements. Each method returns a confirmation for the user.
 pub(crate) struct Definer<'a> {

@@ -17,6 +17,23 @@ use sqlparser::tokenizer::Span;
 
 use super::{Definer, layer, relation_exists};
 
+/// Returns a view with another text.
+pub(crate) fn with_query(
+    view: &ViewDefinition,
+    query_sql: String,
+) -> Result<ViewDefinition, SqlErrors> {
+    let query = parsed_query(&query_sql, view.is_postgres())?;
+    let query = Query { settings: view.query.settings.clone(), ..query }.into();
+    Ok(ViewDefinition { query, query_sql, ..view.clone() })
+}
+
+pub(super) fn parsed_query(sql: &str, is_postgres: bool) -> Result<Query, SqlErrors> {
+    match parse_script_in(sql, is_postgres)?.pop().map(|parsed| parsed.statement) {
+        Some(Statement::Query(query)) => Ok(*query),
+        _ => Err(unsupported(Span::empty(), "its text is not a plain query").into()),
+    }
+}
+
 /// The change of one name.
 pub(crate) struct Renaming {
     /// The session before the change.
@@ -132,17 +149,12 @@ impl Renaming {
     fn view(&self, view: &ViewDefinition) -> Result<ViewDefinition, SqlErrors> {
         let mut query_sql = self.text(&view.query_sql, view.is_postgres(), view.temporary)?;
         if view.objects().iter().any(|name| self.is_meant(name, false)) {
-            query_sql = with_object_names(&query_sql, &mut |used| {
+            query_sql = with_object_names(&query_sql, view.is_postgres(), &mut |used| {
                 let is_meant = self.is_meant(&used.full_name()?, false);
                 is_meant.then(|| [self.schema.clone(), self.short.clone()])
             })?;
         }
-        let parsed = parse_script_in(&query_sql, view.is_postgres())?.pop();
-        let Some(Statement::Query(query)) = parsed.map(|it| it.statement) else {
-            return Err(unsupported(Span::empty(), "its text is not a plain query").into());
-        };
-        let query = Query { settings: view.query.settings.clone(), ..*query }.into();
-        Ok(ViewDefinition { query, query_sql, ..view.clone() })
+        with_query(view, query_sql)
     }
 
     /// Changes the definitions of one catalog.
@@ -210,6 +222,7 @@ impl Definer<'_> {
             relation_exists(session, &Ident::with_span(span, &renaming.to), mode, "")?;
         }
         let mut after = session.clone();
+        super::spell_out_similar(&mut after, &renaming.to)?;
         renaming.apply(&mut after)?;
         self.check_views([session, &after], &[&renaming.from, &renaming.to], span)?;
         *session = after;

@@ -182,6 +182,7 @@ impl ScriptPlanner<'_> {
         {
             return self.statement(parsed);
         }
+        self.prepare_new_names(statement)?;
         let before = self.session.clone();
         self.statement(parsed)?;
         self.check_external_names(&before)?;

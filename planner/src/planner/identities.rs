@@ -27,7 +27,7 @@ impl ScriptPlanner<'_> {
         let changes = catalog.changes_since(before).into_iter();
         let changed = changes.filter_map(|(_, name, _)| before.exact_relation(&name));
         for name in changed.flat_map(|relation| sequence_names(before, relation)) {
-            let is_user = |user: &&str| matches!(catalog.exact_relation(user), Some(Relation::View(view)) if view.objects().contains(&name));
+            let is_user = |user: &&str| matches!(catalog.exact_relation(user), Some(Relation::View(view)) if view.is_postgres() && view.objects().contains(&name));
             let users = catalog.mentioning(Namespace::Relation, &name);
             if let Some(view) = users.into_iter().find(is_user)
                 && catalog.exact_relation(&name).is_none()

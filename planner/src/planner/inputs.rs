@@ -131,6 +131,8 @@ impl ScriptPlanner<'_> {
             let cause = errors.0.first().map_or("", |error| &error.message);
             broken.push((view.name.clone(), cause.to_owned()));
         }
+        let captures = self.definer(true).captured_columns([before, after], name);
+        broken.extend(captures.into_iter().map(|capture| (capture.view.clone(), capture.cause())));
         broken
     }
 

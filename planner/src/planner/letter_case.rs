@@ -1,9 +1,10 @@
 //! Keeps DDL in the dialect `postgres` from dropping or skipping an object because of a name in another
-//! letter case. Other statements still accept such a name if it is the only match.
+//! letter case. Other statements still accept such a name if it is the only match, and a view keeps that match.
 
 use rainstorm_catalog::{Namespace, is_public};
 use rainstorm_optimizer::steps::Step;
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors};
+use rainstorm_parser::parse::names::{Place, each_name};
 use rainstorm_parser::syntax::{
     CatalogCommand, Drop, ObjectCommand, ObjectKind, PipelineCommand, SourceCommand, Statement,
     TableCommand, TableName, ViewCommand,
@@ -11,6 +12,7 @@ use rainstorm_parser::syntax::{
 use sqlparser::ast::Ident;
 
 use super::ScriptPlanner;
+use crate::define::spell_out_similar;
 
 /// The object that a statement drops.
 struct Removed<'a> {
@@ -101,6 +103,15 @@ pub(super) fn differs_only_in_case(name: &Ident, known: &str) -> SqlError {
 }
 
 impl ScriptPlanner<'_> {
+    /// Keeps the relations that a statement creates from taking the place of those in another case.
+    pub(super) fn prepare_new_names(&mut self, statement: &Statement) -> Result<(), SqlErrors> {
+        let mut names = Vec::new();
+        each_name(&mut statement.clone(), &mut |name, place| {
+            names.extend((place == Place::New { is_temporary: false }).then(|| name.value.clone()));
+        });
+        names.iter().try_for_each(|name| spell_out_similar(&mut self.session, name))
+    }
+
     /// Treats the object of a statement as missing if only its name in another case exists. Returns
     /// whether that has finished the statement.
     pub(super) fn skips_other_case(&mut self, statement: &Statement) -> Result<bool, SqlErrors> {

@@ -338,6 +338,7 @@ impl<'a> ScriptPlanner<'a> {
             self.follow_dropped(&earlier);
             self.name_parts_apart(&earlier);
             self.check_sequences_kept(&earlier, parsed.span)?;
+            self.definer(true).check_captures(&earlier, &self.session, parsed.span)?;
         }
         temporary.flatten().inspect(|before| self.forget_inlined(before));
         self.await_rebuilds();

@@ -115,9 +115,14 @@ impl Planner {
         }
         let changed: Vec<_> = switch.names().map(|(_, name)| name).collect();
         let sessions = [before, &catalog].map(session_of);
-        let checked =
-            planner.definer(true).check_views(sessions.each_ref(), &changed, Span::empty());
-        Ok(Switched { catalog, blocked, broken: checked.err() })
+        let (definer, sessions) = (planner.definer(true), sessions.each_ref());
+        let broken = definer.check_views(sessions, &changed, Span::empty()).err().or_else(|| {
+            let mut captures =
+                changed.iter().flat_map(|name| definer.captured_columns(sessions, name));
+            let capture = captures.find(|capture| !changed.contains(&&*capture.view))?;
+            Some(capture.refusal(Span::empty()))
+        });
+        Ok(Switched { catalog, blocked, broken })
     }
 }
 

@@ -27,6 +27,10 @@ impl<'a> SearchPath<'a> {
         Self { session, schemas: names.filter_map(|name| session.catalog.schema(name)).collect() }
     }
 
+    pub(crate) fn with_schemas(session: &'a Session, schemas: Vec<&'a str>) -> Self {
+        Self { session, schemas }
+    }
+
     /// Returns the schemas in which names are looked up. Release 0.2 ignored the path, so without any
     /// that is `public`.
     pub fn schemas(&self) -> &[&'a str] {

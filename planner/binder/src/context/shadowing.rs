@@ -1,7 +1,7 @@
-//! Keeps a temporary table or view from hiding a stored one where the stored one is meant: in a stored view,
+//! Keeps a temporary table, view or function from hiding a stored one where the stored one is meant: in a stored view,
 //! and after `public.`. Flink's dialect lets it hide both.
 
-use rainstorm_catalog::{Namespace, Relation, ViewDefinition};
+use rainstorm_catalog::{Mention, Namespace, Relation, ViewDefinition, in_syntax};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, SqlErrors, unsupported};
 use rainstorm_parser::parse::names::{Place, Qualified, each_name};
 use rainstorm_parser::syntax::{ParsedStatement, Statement};
@@ -37,13 +37,14 @@ impl Session {
 
     /// Returns the session in which a view is bound, if it differs from this one.
     pub fn for_view(&self, view: &ViewDefinition) -> Option<Self> {
-        let hides = |own: &&Relation| self.catalog.relation(own.name()).is_some();
-        let mut hiding = self.temporary.relations().filter(hides).peekable();
+        let hides =
+            |(space, name): &(Namespace, &str)| self.catalog.declared(*space, name).is_some();
+        let mut hiding = self.temporary.names().filter(hides).peekable();
         if view.temporary || self.settings.semantics().is_flink() || hiding.peek().is_none() {
             return None;
         }
         let mut session = self.clone();
-        hiding.for_each(|own| session.temporary.remove_exact_relation(own.name()));
+        hiding.for_each(|(space, name)| session.temporary.remove_exact(space, name));
         Some(session)
     }
 }
@@ -54,8 +55,20 @@ fn check_stored_view(
     parsed: &ParsedStatement,
     qualified: &Qualified,
 ) -> Result<(), SqlError> {
-    if !matches!(&parsed.statement, Statement::CreateView(create) if !create.mode.temporary) {
+    let Statement::CreateView(create) = &parsed.statement else { return Ok(()) };
+    if create.mode.temporary {
         return Ok(());
+    }
+    let is_hidden_function = |mention: &Mention| {
+        let mut layers = [&session.temporary, &session.catalog].into_iter();
+        mention.namespace == Namespace::Function
+            && layers.all(|layer| layer.function(&mention.name).is_some())
+    };
+    if let Some(Mention { name, .. }) =
+        in_syntax(&*create.query).into_iter().find(is_hidden_function)
+    {
+        let message = format!("a stored view of the temporary function '{name}' is not supported");
+        return Err(unsupported(create.name.span, message).with_help("write CREATE TEMPORARY VIEW"));
     }
     let mut found = None;
     each_name(&mut parsed.statement.clone(), &mut |name, place| {
@@ -109,8 +122,7 @@ impl SetAside {
         parsed: &ParsedStatement,
         qualified: &Qualified,
     ) -> Result<Option<(Self, ParsedStatement)>, SqlErrors> {
-        if session.temporary.relations().next().is_none() || session.settings.semantics().is_flink()
-        {
+        if session.temporary.names().next().is_none() || session.settings.semantics().is_flink() {
             return Ok(None);
         }
         check_stored_view(session, parsed, qualified)?;

@@ -4,6 +4,7 @@
 //! gives names their declared spelling, inlines SQL functions and rewrites syntax that DataFusion
 //! cannot bind. Names that it cannot check are left for binding to report.
 
+mod aliases;
 mod cte;
 mod defaults;
 mod desugar;
@@ -23,6 +24,7 @@ mod relation;
 mod result_types;
 mod scope;
 mod select;
+mod sources;
 mod star;
 mod table_function;
 mod types;
@@ -46,9 +48,10 @@ pub(crate) use self::desugar::expansion::{expansion, is_unexpanded};
 pub use self::desugar::functions::{RENAMED_FUNCTIONS, REWRITTEN_FUNCTIONS};
 pub use self::desugar::json::JSON_CONSTRUCTORS;
 pub(crate) use self::desugar::json::rewrite_json;
-pub use self::objects::bind_objects;
+pub use self::objects::{bind_objects, with_bound_objects};
 pub use self::postgres::{enum_position_sql, sequence_name};
 pub use self::result_types::{in_own_dialect, query_types, view_types};
+pub use self::sources::sources_of;
 pub use self::types::Target;
 pub use self::uses::{NewName, edits_for};
 use crate::context::QueryContext;
@@ -215,6 +218,8 @@ struct Resolver<'a> {
     file_columns: infer::FileColumns,
     /// Present if the text of the query is to follow a change of a column.
     edits: Option<uses::Edits>,
+    /// Present if the caller asks what the unqualified names mean.
+    sources: Option<sources::Sources>,
 }
 
 impl<'a> Resolver<'a> {
@@ -231,6 +236,7 @@ impl<'a> Resolver<'a> {
             sequences: Vec::new(),
             file_columns: infer::FileColumns::Omitted,
             edits: None,
+            sources: None,
         }
     }
 

@@ -130,6 +130,9 @@ impl Resolver<'_> {
                     self.edits
                         .iter_mut()
                         .for_each(|edits| edits.note_bare(name, column, owner, scope));
+                    if let Some(sources) = &mut self.sources {
+                        sources.note(name, &column.name, level, owner);
+                    }
                     name.value.clone_from(&column.name);
                     return Some(column.clone());
                 }

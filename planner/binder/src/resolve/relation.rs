@@ -1,6 +1,5 @@
 //! Resolves the tables, subqueries, table functions and joins of a FROM clause.
 
-use arrow::datatypes::DataType;
 use rainstorm_catalog::{Relation, TableDefinition, ViewDefinition};
 use rainstorm_parser::error::{SqlError, SqlErrorCode, counted, suggest};
 use rainstorm_parser::hint;
@@ -11,6 +10,7 @@ use sqlparser::ast::{
 };
 use sqlparser::tokenizer::Span;
 
+use super::aliases::{name_apart, name_elements, name_subquery};
 use super::desugar::{using, whole_row};
 use super::flink_functions::refuse_table_function;
 use super::names::qualify_lateral;
@@ -227,6 +227,9 @@ impl Resolver<'_> {
             return RelationScope { qualifier, columns, ..RelationScope::default() };
         };
         let (has, names) = (columns.list.len(), alias.columns.len());
+        if let Some(sources) = &mut self.sources {
+            sources.note_counted(alias.name.span.start, &columns, names);
+        }
         if names > 0 && names != has && !columns.open {
             let message =
                 format!("the table has {}, but its alias names {names}", counted(has, "column"));
@@ -424,51 +427,6 @@ impl Resolver<'_> {
         let error = SqlError::at(SqlErrorCode::UnknownTable, ident.span, message);
         self.errors.push(error.with_suggestion(suggest(&ident.value, known)));
         None
-    }
-}
-
-/// Gives an unnamed subquery in a join a generated alias. The names of its tables are not visible
-/// outside it, and could collide with those of the other side.
-fn name_subquery(factor: &mut TableFactor, number: usize) {
-    if let TableFactor::Derived { alias: alias @ None, .. }
-    | TableFactor::MatchRecognize { alias: alias @ None, .. } = factor
-    {
-        let name = Ident::with_quote('"', format!("({number})"));
-        *alias = Some(TableAlias { explicit: true, name, columns: Vec::new(), at: None });
-    }
-}
-
-/// Numbers the columns of a function that have the same name, as those of `unnest(a, b)` do.
-fn name_apart(columns: &mut Columns, alias: &mut TableAlias) {
-    for (index, column) in columns.list.iter_mut().enumerate() {
-        let (earlier, rest) = alias.columns.split_at_mut(index);
-        let is_taken = |name: &str| earlier.iter().any(|other| other.name.value == name);
-        if is_taken(&column.name) {
-            column.repeated_name = Some(column.name.clone());
-            rest[0].name.value = free_name(format!("{}0", column.name), is_taken);
-        }
-    }
-}
-
-/// Names the column of an unnested array after the relation by default, as PostgreSQL does.
-/// Those of a map are `key` and `value`. `types` has the type of each argument, where it is known.
-fn name_elements(types: &[Option<DataType>], is_numbered: bool, alias: &mut Option<TableAlias>) {
-    if types.len() > 1 && !is_numbered {
-        return;
-    }
-    let alias = alias.get_or_insert_with(|| TableAlias {
-        explicit: true,
-        name: Ident::new("unnest"),
-        columns: Vec::new(),
-        at: None,
-    });
-    if let ([data_type], true) = (types, alias.columns.is_empty()) {
-        let names = match data_type {
-            Some(DataType::Map(..)) => vec![Ident::new("key"), Ident::new("value")],
-            _ => vec![alias.name.clone()],
-        };
-        let column = |name| TableAliasColumnDef { name, data_type: None };
-        alias.columns.extend(names.into_iter().map(column));
     }
 }
 

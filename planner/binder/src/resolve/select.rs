@@ -21,10 +21,16 @@ impl Resolver<'_> {
         self.edits
             .iter_mut()
             .for_each(|edits| edits.note_select(select, order_by.as_deref(), &scope));
+        if let Some(sources) = &mut self.sources {
+            sources.note_select(select, order_by.as_deref(), &scope, self.context.is_postgres());
+        }
         let items = std::mem::take(&mut select.projection);
         select.projection =
             items.into_iter().flat_map(|item| output::written_out(item, &scope)).collect();
         let columns = self.select_list(select, &scope);
+        if let Some(sources) = &mut self.sources {
+            sources.note_ordinals(select, order_by.as_deref(), &columns);
+        }
         self.clause(&mut select.selection, &scope);
         self.reject_aggregates(&select.selection, "WHERE");
         self.expressions(&mut select.lateral_views, &scope);

@@ -11,13 +11,13 @@ use rainstorm_catalog::TableDefinition;
 use rainstorm_parser::error::SqlErrors;
 use rainstorm_parser::parse::names::{ColumnEdit, SelectedColumn};
 use sqlparser::ast::{
-    Distinct, Expr, Ident, OrderBy, OrderByKind, Query, Select, SelectItem,
+    Distinct, Expr, GroupByExpr, Ident, OrderBy, OrderByKind, Query, Select, SelectItem,
     SelectItemQualifiedWildcardKind, SetExpr, Spanned as _,
 };
 use sqlparser::tokenizer::{Location, Span};
 
 use super::Resolver;
-use super::scope::{Columns, OutputColumn, RelationScope, Scope};
+use super::scope::{Columns, Match, OutputColumn, RelationScope, Scope};
 use crate::context::QueryContext;
 
 /// A name that a column of a table is about to get.
@@ -190,9 +190,30 @@ impl Edits {
             }
             _ => None,
         }));
+        self.note_groups(select, scope);
         if self.outermost == Some(select.select_token.0.span.start) {
             let stars = select.projection.iter().filter_map(|item| self.expanded(item, scope));
             self.found.extend(stars.collect::<Vec<_>>());
+        }
+    }
+
+    /// Replaces an alias in GROUP BY with its position, if a column of the input would take precedence.
+    fn note_groups(&mut self, select: &Select, scope: &Scope<'_>) {
+        let GroupByExpr::Expressions(groups, _) = &select.group_by else { return };
+        let is_new = |name: &Ident| name.value.eq_ignore_ascii_case(&self.change.to);
+        let mut items = select.projection.iter().map_while(|item| match item {
+            SelectItem::ExprWithAlias { alias, .. } => Some(is_new(alias)),
+            SelectItem::UnnamedExpr(_) => Some(false),
+            _ => None,
+        });
+        let Some(index) = items.position(|has_name| has_name) else { return };
+        for group in groups {
+            if let Expr::Identifier(name) = group
+                && is_new(name)
+                && matches!(scope.find(&name.value), Match::None)
+            {
+                self.found.push(ColumnEdit::Position { at: name.span, number: index + 1 });
+            }
         }
     }
 

@@ -40,17 +40,14 @@ impl ViewDefinition {
         self.pin().dialect == Some(Dialect::Postgres)
     }
 
-    /// Returns the full names of the types and sequences that it is bound to, and of some built-in types. Only
-    /// a view in PostgreSQL's dialect has any.
+    /// Returns the full names of the types and sequences that it is bound to, and of some built-in types.
     #[doc(hidden)]
     pub fn objects(&self) -> BTreeSet<String> {
         let mut names = BTreeSet::new();
-        if self.is_postgres() {
-            each_object(&mut Query::clone(&self.query), &mut |used| {
-                names.extend(used.full_name());
-                None
-            });
-        }
+        each_object(&mut Query::clone(&self.query), self.is_postgres(), &mut |used| {
+            names.extend(used.full_name());
+            None
+        });
         names
     }
 

@@ -2,10 +2,11 @@
 //!
 //! It runs whenever an object is added to a catalog, so it binds nothing and only reads names.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::ControlFlow;
 
 use rainstorm_core::connector::{DEAD_LETTER_TABLE, SINK_DEAD_LETTER_TABLE};
+use serde::{Deserialize, Serialize};
 use sqlparser::ast::{Expr, ObjectNamePart, Visit, VisitMut};
 
 use super::in_namespace;
@@ -23,7 +24,7 @@ pub struct Mention {
     pub namespace: Namespace,
     pub name: String,
     /// Whether it means a WITH query, unless a table or view has exactly this name.
-    must_be_exact: bool,
+    pub must_be_exact: bool,
     /// Whether it is the argument of ERRORS.
     pub reads_errors: bool,
 }
@@ -38,6 +39,16 @@ impl Mention {
         let found = catalog.declared(self.namespace, &self.name);
         found.filter(|name| !self.must_be_exact || *name == self.name)
     }
+}
+
+/// The relation that a name in a stored definition stands for.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Reference {
+    pub id: u64,
+    /// The ids of its columns by their names in the definition. Any other name is an id itself.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub columns: BTreeMap<String, String>,
 }
 
 /// Returns the names in a table or view. Those of a materialized view include the objects that it
@@ -101,6 +112,21 @@ impl Catalog {
         let mentions = self.mentions(Namespace::Relation, relation).iter();
         let ids = mentions.filter_map(|it| self.id(it.namespace, it.find(self)?));
         ids.collect::<BTreeSet<_>>().into_iter().collect()
+    }
+
+    /// Returns what definitions mean by the exact name of a relation.
+    pub fn reference(&self, name: &str) -> Option<Reference> {
+        let entry = self.relations.exact(name)?;
+        let columns = entry.value.table().map_or_default(|table| table.ids_of_renamed());
+        Some(Reference { id: entry.id, columns })
+    }
+
+    /// Returns the relations that a table or view uses, by their exact names.
+    pub fn references(&self, relation: &str) -> BTreeMap<String, Reference> {
+        let mentions = self.mentions(Namespace::Relation, relation).iter();
+        let names = mentions.filter(|it| it.namespace == Namespace::Relation);
+        let names = names.filter_map(|mention| mention.find(self));
+        names.filter_map(|name| Some((name.to_owned(), self.reference(name)?))).collect()
     }
 
     /// Returns the sorted names of the objects whose definitions have a name, in any case.

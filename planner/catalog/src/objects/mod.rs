@@ -16,7 +16,7 @@ mod widening;
 use std::sync::Arc;
 
 pub use self::changes::{Change, Difference, Namespace};
-pub use self::dependencies::{Mention, TABLE_OPTIONS, in_syntax, possible_dependents};
+pub use self::dependencies::{Mention, Reference, TABLE_OPTIONS, in_syntax, possible_dependents};
 use rainstorm_core::connector::view_errors;
 
 use self::entries::Entries;

@@ -32,11 +32,12 @@ impl ObjectUse {
 /// Returns the schema and the name that replace a name, or `None` to keep it.
 pub type RenameObject<'a> = &'a mut dyn FnMut(&ObjectUse) -> Option<[String; 2]>;
 
-/// Calls a function for each such name. That includes built-in types that the parser does not know.
-pub fn each_object(node: &mut impl VisitMut, rename: RenameObject<'_>) {
+/// Calls a function for each such name. That includes built-in types that the parser does not know. Only
+/// PostgreSQL's dialect has other types.
+pub fn each_object(node: &mut impl VisitMut, is_postgres: bool, rename: RenameObject<'_>) {
     change_expressions(node, |expr| match expr {
-        Expr::Cast { data_type, .. } => visit_type(data_type, rename),
-        Expr::TypedString(literal) => visit_type(&mut literal.data_type, rename),
+        Expr::Cast { data_type, .. } if is_postgres => visit_type(data_type, rename),
+        Expr::TypedString(literal) if is_postgres => visit_type(&mut literal.data_type, rename),
         Expr::Function(call) => {
             if let Some(literal) = sequence_argument(call) {
                 visit_sequence(literal, rename);

@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use arrow::datatypes::DataType;
 use datafusion::common::Column as PlannedColumn;
 use datafusion::common::tree_node::{Transformed, TreeNodeRecursion};
 use datafusion::error::Result as PlanResult;
@@ -15,7 +16,7 @@ use rainstorm_binder::resolve::{NewName, edits_for};
 use rainstorm_catalog::syntax::pin::Pin;
 use rainstorm_catalog::{
     MaterializedView, Namespace, NewNames, Relation, TableDefinition, ViewDefinition,
-    possible_dependents,
+    possible_dependents, undeclared,
 };
 use rainstorm_core::traverse::{Traverse as _, TraversePlan as _};
 use rainstorm_parser::error::{SqlError, SqlErrorCode};
@@ -82,15 +83,24 @@ impl Definer<'_> {
             }
         }
         let seen = [shared(&before), shared(session)];
-        // A materialized view never sees a later column.
-        let Some(from) = name.from.as_ref().filter(|_| !is_temporary) else { return Ok(()) };
-        for view in before.catalog.views_using(Namespace::Relation, &name.table) {
-            let followed = if view.table.is_sink() {
-                view.table.with_renamed_input_column(&name.table, from, &name.to)
-            } else {
-                change.materialized(&seen, &view).ok_or_else(|| refused(&view.table.name))?
+        let views = before.catalog.views_using(Namespace::Relation, &name.table);
+        for view in views.into_iter().filter(|_| !is_temporary) {
+            let followed = match &name.from {
+                Some(from) if view.table.is_sink() => {
+                    Some(view.table.with_renamed_input_column(&name.table, from, &name.to))
+                }
+                Some(_) => Some(
+                    change.materialized(&seen, &view).ok_or_else(|| refused(&view.table.name))?,
+                ),
+                // It never sees a later column, but a dump of its text would.
+                None if change.takes_name_from(&seen[0], &view) => {
+                    change.materialized(&seen, &view)
+                }
+                None => None,
             };
-            session.catalog.put_table(followed);
+            if let Some(followed) = followed {
+                session.catalog.put_table(followed);
+            }
         }
         Ok(())
     }
@@ -102,6 +112,28 @@ fn shared(session: &Session) -> Session {
 }
 
 impl Change<'_> {
+    /// Returns whether the query of a view would mean something else, or nothing, if it saw the new column.
+    fn takes_name_from(&self, session: &Session, view: &MaterializedView) -> bool {
+        let takes_name = || {
+            view.query.to_lowercase().contains(&self.name.to.to_lowercase()).then_some(())?;
+            let before = materialized::reopened(session, view).ok()?.0;
+            let mut table = TableDefinition::clone(before.catalog.exact_table(&self.name.table)?);
+            table.columns.push(undeclared(&self.name.to, DataType::Null));
+            table
+                .attributes
+                .visible_columns
+                .iter_mut()
+                .for_each(|it| it.push(self.name.to.clone()));
+            let mut after = before.clone();
+            after.catalog.put_table(table);
+            let plain =
+                with_text(&view.table.name, Pin::of(before.settings.semantics()), &view.query)?;
+            let is_invalid = || bind_view(self.definer.context(&after), &plain).is_err();
+            Some(self.definer.captured_name([&before, &after], &plain).is_some() || is_invalid())
+        };
+        !view.table.is_sink() && takes_name() == Some(true)
+    }
+
     fn materialized(
         &self,
         [before, after]: &[Session; 2],

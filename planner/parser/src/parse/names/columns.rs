@@ -17,6 +17,8 @@ pub enum ColumnEdit {
     Name { at: Span, from: String, qualifier: Option<String>, to: Option<String> },
     /// Names the item of a SELECT that includes a position.
     Alias { select: Span, within: Span, name: String },
+    /// Replaces an alias with the number of its item in the SELECT list.
+    Position { at: Span, number: usize },
     /// Replaces `*` with a list.
     Star { at: Span, columns: Vec<SelectedColumn> },
 }
@@ -107,6 +109,9 @@ impl Text<'_> {
                 let last = self.end_of_item(self.index_at(*select)?, self.index_at(*within)?);
                 let end = self.tokens[last].span.end;
                 Some((Span::new(end, end), format!(" AS {}", name_sql(name))))
+            }
+            ColumnEdit::Position { at, number } => {
+                Some((self.tokens[self.index_at(*at)?].span, number.to_string()))
             }
             ColumnEdit::Star { at, columns } => {
                 let star = self.index_at(*at)?;

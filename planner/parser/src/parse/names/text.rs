@@ -130,15 +130,19 @@ pub fn qualified_text(
     Ok(text.edited(edits.collect()))
 }
 
-/// Changes the names of types and sequences in a query in PostgreSQL's dialect.
+/// Changes the names of types and sequences in a query.
 ///
 /// # Errors
 /// If the text cannot be parsed.
-pub fn with_object_names(sql: &str, rename: RenameObject<'_>) -> Result<String, SqlErrors> {
+pub fn with_object_names(
+    sql: &str,
+    is_postgres: bool,
+    rename: RenameObject<'_>,
+) -> Result<String, SqlErrors> {
     let mut edits = Vec::new();
-    for mut parsed in parse_script_in(sql, true)? {
+    for mut parsed in parse_script_in(sql, is_postgres)? {
         let Statement::Query(query) = &mut parsed.statement else { continue };
-        each_object(&mut **query, &mut |used| {
+        each_object(&mut **query, is_postgres, &mut |used| {
             let name = rename(used)?.map(|part| quote(&part)).join(".");
             edits.push((used.span, if used.is_sequence { text_sql(&name) } else { name }));
             None
