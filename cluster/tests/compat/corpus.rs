@@ -147,6 +147,7 @@ items! {
     divided_views_continue: "0.5.0-divided/divided_views",
     a_project_keeps_its_objects: "0.5.0-projects/projects",
     columns_keep_their_ids_and_fills: "0.5.0-columns/column_ids",
+    files_with_present_names_are_read_by_ids: "0.5.0-references/present_names",
     dropped_and_temporary_tables_are_kept: "0.5.0-dropped/dropped_tables",
     exact_types_keep_their_meanings: "0.5.0-types/exact_types",
     results_keep_their_descriptions: "0.5.0-results/results",

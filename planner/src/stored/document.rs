@@ -4,15 +4,17 @@
 //! -- rainstorm catalog 9
 //! {
 //!   "next_id": 8,
+//!   "has_references": true,
 //!   "objects": [
 //!     { "id": 7, "kind": "view", "name": "big", "owner": "ada:5f1c…", "dependencies": [2],
+//!       "references": { "orders": { "id": 2, "columns": { "amount": "total" } } },
 //!       "definition": "CREATE VIEW `big` AS\nSELECT * FROM orders WHERE amount > 100" }
 //!   ]
 //! }
 //! ```
 //!
-//! The names in a view are resolved at each use. So kinds, names and dependencies are derived from
-//! the definitions when an object is written.
+//! The [references](super::references) decide which relations and columns a definition means. Release 0.4 refuses
+//! them, and a job's own copy of its definitions needs none.
 //!
 //! | version | adds |
 //! | --- | --- |
@@ -31,6 +33,7 @@ use serde_json::json;
 
 use super::object::{Encoded, Object};
 use super::pages::Page;
+use super::references::References;
 use super::{HEADER, invalid};
 
 pub(super) const FIRST_VERSION: u32 = 3;
@@ -45,6 +48,9 @@ const ID_MAX: u64 = 1 << 53;
 pub(super) struct Document {
     /// Greater than the id of every object that has ever existed.
     pub(super) next_id: u64,
+    /// Whether its objects and those of its pages have their references.
+    #[serde(default)]
+    pub(super) has_references: bool,
     #[serde(default)]
     pub(super) default_grants: DefaultGrants,
     #[serde(default)]
@@ -84,8 +90,9 @@ impl Document {
         let field = |name: &str, value: serde_json::Value, is_empty: bool| {
             if is_empty { String::new() } else { format!("\n  \"{name}\": {value},") }
         };
-        let Self { next_id, default_grants, pages, dropped, objects: _ } = self;
+        let Self { next_id, has_references, default_grants, pages, dropped, objects: _ } = self;
         let fields = [
+            field("has_references", json!(true), !has_references),
             field("default_grants", json!(default_grants), default_grants.is_empty()),
             field("pages", json!(pages), pages.is_empty()),
             field("dropped", json!(dropped), dropped.is_empty()),
@@ -98,15 +105,21 @@ impl Document {
         )
     }
 
-    /// Builds the catalog of its own objects.
-    pub(super) fn load(self, functions: &Registry) -> Catalog {
-        let mut session = Session::default();
+    /// Builds the catalog of its own objects. Also returns the ids of those that must be stored again.
+    pub(super) fn load(self, functions: &Registry) -> Result<(Catalog, Vec<u64>), SqlErrors> {
+        let (mut session, mut references) = (Session::default(), References::default());
         for object in self.objects {
-            object.add_to(functions, &mut session);
+            references.extend(object.add_to(functions, &mut session));
         }
         session.catalog.set_next_id(self.next_id);
         session.catalog.default_grants = Arc::new(self.default_grants);
-        session.catalog
+        let has_followed = references.follow(functions, &mut session)?;
+        let catalog = session.catalog;
+        // Nothing keeps the references of an unreadable object up to date.
+        let unreadable = catalog.ordered_unreadable().iter().map(|(id, ..)| *id);
+        let followed = catalog.ordered_relations().filter(|_| has_followed).map(|(id, _)| id);
+        let outdated = unreadable.chain(followed).collect();
+        Ok((catalog, outdated))
     }
 }
 
@@ -114,5 +127,5 @@ impl Document {
 #[doc(hidden)]
 #[must_use]
 pub fn to_document(catalog: &Catalog) -> String {
-    Document::head_of(catalog).to_text(&Encoded::all_of(catalog))
+    Document::head_of(catalog).to_text(&Encoded::all_of(catalog, false))
 }

@@ -2,6 +2,7 @@
 //!
 //! - `document`: versions 3 to 9, the typed objects of the shared catalog
 //! - `object`: one object of a document
+//! - `references`: makes loaded definitions show the present names of what they refer to
 //! - `pages`: a large catalog as several documents
 //! - `script`: versions 1 and 2, which earlier releases stored, and which jobs and sessions keep
 //! - `load`: loads one definition, from either form
@@ -11,6 +12,7 @@ mod dropped;
 mod load;
 mod object;
 mod pages;
+mod references;
 mod script;
 
 use rainstorm_base::format::Format;
@@ -68,7 +70,7 @@ pub(crate) fn definitions(functions: &Registry, text: &str) -> Result<Catalog, S
 pub(crate) fn catalog(functions: &Registry, text: &str) -> Result<Catalog, SqlErrors> {
     match document_of(text)? {
         None => script::read(functions, text),
-        Some(document) if document.pages.is_empty() => Ok(document.load(functions)),
+        Some(document) if document.pages.is_empty() => Ok(document.load(functions)?.0),
         Some(_) => Err(invalid("most of its objects are in other files".to_owned())),
     }
 }

@@ -1,12 +1,13 @@
 //! One object of a stored catalog.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use rainstorm_binder::context::Session;
 use rainstorm_binder::hidden_options::{self, QUERY, RECORD};
 use rainstorm_catalog::{
     Access, Attributes, Catalog, DefaultGrants, Grants, Namespace, ObjectKind, ObjectRecord,
-    StoredForm, TableDefinition, TableKind, Unreadable, text_sql,
+    Reference, StoredForm, TableDefinition, TableKind, Unreadable, text_sql,
 };
 use rainstorm_functions::Registry;
 use rainstorm_parser::error::SqlErrors;
@@ -34,6 +35,9 @@ pub(super) struct Object {
     default_grants: DefaultGrants,
     /// The ids of the objects that it uses.
     dependencies: Vec<u64>,
+    /// What the names of relations and of their columns mean in its definition.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    references: BTreeMap<String, Reference>,
     /// The CREATE statement. For a materialized view, a sink, a source and an external catalog, it
     /// creates their table. A schema or a role has none.
     definition: String,
@@ -86,8 +90,10 @@ pub(super) struct Encoded {
 
 impl Encoded {
     /// Encodes all objects, in the order of their ids.
-    pub(super) fn all_of(catalog: &Catalog) -> Vec<Self> {
-        let readable = catalog.names().filter_map(|(space, name)| Self::of(catalog, space, name));
+    pub(super) fn all_of(catalog: &Catalog, with_references: bool) -> Vec<Self> {
+        let readable = catalog
+            .names()
+            .filter_map(|(space, name)| Self::of(catalog, (space, name), with_references));
         let unreadable = catalog.ordered_unreadable().iter();
         let unreadable =
             unreadable.map(|(id, kept, access)| Object::of_unreadable(*id, kept, access).encode());
@@ -97,7 +103,11 @@ impl Encoded {
     }
 
     /// Encodes the object with exactly this name, if there is one.
-    pub(super) fn of(catalog: &Catalog, namespace: Namespace, name: &str) -> Option<Self> {
+    pub(super) fn of(
+        catalog: &Catalog,
+        (namespace, name): (Namespace, &str),
+        with_references: bool,
+    ) -> Option<Self> {
         let (access, id) = (catalog.access(namespace, name)?, catalog.id(namespace, name)?);
         let object = |kind, definition| Object::new(id, kind, name, access, definition);
         let object = match namespace {
@@ -119,7 +129,9 @@ impl Encoded {
                         Object { details: Some(json!(details)), ..object(kind, table.to_sql()) }
                     }
                 };
-                Object { dependencies: catalog.dependencies(name), ..relation }
+                let references =
+                    if with_references { catalog.references(name) } else { BTreeMap::new() };
+                Object { dependencies: catalog.dependencies(name), references, ..relation }
             }
         };
         Some(object.encode())
@@ -153,6 +165,7 @@ impl Object {
             grants,
             default_grants,
             dependencies: Vec::new(),
+            references: BTreeMap::new(),
             definition,
             materialized: None,
             details: None,
@@ -177,8 +190,13 @@ impl Object {
         Encoded { id: self.id, text: format!("\n{json}").replace('\n', "\n    ").into() }
     }
 
-    /// Adds it to the catalog of a session. If it cannot be loaded, it is kept whole as unreadable.
-    pub(super) fn add_to(mut self, functions: &Registry, session: &mut Session) {
+    /// Adds it to the catalog of a session, and returns its references. If it cannot be loaded, it is kept as
+    /// unreadable and has none.
+    pub(super) fn add_to(
+        mut self,
+        functions: &Registry,
+        session: &mut Session,
+    ) -> BTreeMap<String, Reference> {
         if let Some(Materialized { query, record }) = self.materialized.take() {
             let open = self.definition.strip_suffix("\n)").unwrap_or(&self.definition);
             let (query, record) = (text_sql(&query), text_sql(&record.to_string()));
@@ -193,7 +211,8 @@ impl Object {
         session.catalog.set_next_id(self.id);
         let errors = match self.define(functions, session) {
             Ok((namespace, name)) => {
-                return session.catalog.change_access(namespace, &name, |own| *own = access);
+                session.catalog.change_access(namespace, &name, |own| *own = access);
+                return self.references;
             }
             Err(errors) => errors,
         };
@@ -206,6 +225,7 @@ impl Object {
         unreadable.details = self.details.map(|details| details.to_string());
         unreadable.is_materialized_view |= matches!(self.kind, Kind::MaterializedView | Kind::Sink);
         session.catalog.put_unreadable(unreadable, access);
+        BTreeMap::new()
     }
 
     fn define(

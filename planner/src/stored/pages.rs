@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 
 use super::document::{Document, VERSION, VERSION_WITH_TIMELINE};
 use super::object::Encoded;
+use super::references::bind_earlier_views;
 use super::{document_of, invalid, version_of};
 
 /// The most changed objects in the head.
@@ -38,6 +39,7 @@ pub struct StoredCatalog {
     /// The ids of the objects that differ from their pages, including dropped ones.
     changed: BTreeSet<u64>,
     is_typed: bool,
+    has_references: bool,
 }
 
 /// The files that store a change, in the order in which they are written or deleted.
@@ -88,12 +90,29 @@ impl StoredCatalog {
         pages: &[String],
     ) -> Result<(Catalog, Self), SqlErrors> {
         let is_typed = Self::is_typed_head(head);
-        let Some(mut head) = document_of(head)?.filter(|head| !head.pages.is_empty()) else {
-            let catalog = super::catalog(functions, head)?;
-            let objects = encoded(&catalog);
-            let changed = objects.keys().copied().collect();
-            return Ok((catalog, Self { objects, pages: Vec::new(), changed, is_typed }));
+        let document = document_of(head)?;
+        let has_references = document.as_ref().is_some_and(|head| head.has_references);
+        let (mut catalog, mut stored) = match document {
+            Some(head) if !head.pages.is_empty() => Self::load_pages(functions, head, pages)?,
+            Some(head) => (head.load(functions)?.0, Self::default()),
+            None => (super::catalog(functions, head)?, Self::default()),
         };
+        if !has_references {
+            bind_earlier_views(&mut catalog);
+        }
+        stored.objects = encoded(&catalog, has_references);
+        if stored.pages.is_empty() {
+            stored.changed = stored.objects.keys().copied().collect();
+        }
+        Ok((catalog, Self { is_typed, has_references, ..stored }))
+    }
+
+    /// Returns the catalog of a head with pages, and how it is divided among them.
+    fn load_pages(
+        functions: &Registry,
+        mut head: Document,
+        pages: &[String],
+    ) -> Result<(Catalog, Self), SqlErrors> {
         let mut objects = BTreeMap::new();
         for (page, text) in head.pages.iter().zip(pages) {
             let named = |reason: String| invalid(format!("page {}: {reason}", page.file));
@@ -108,31 +127,44 @@ impl StoredCatalog {
         changed.extend(head.objects.iter().map(|object| object.id));
         objects.extend(head.objects.drain(..).map(|object| (object.id, object)));
         let pages = std::mem::take(&mut head.pages);
-        let catalog = Document { objects: objects.into_values().collect(), ..head }.load(functions);
-        let objects = encoded(&catalog);
-        Ok((catalog, Self { objects, pages, changed, is_typed }))
+        let whole = Document { objects: objects.into_values().collect(), ..head };
+        let (catalog, outdated) = whole.load(functions)?;
+        changed.extend(outdated);
+        Ok((catalog, Self { pages, changed, ..Self::default() }))
     }
 
     /// Returns how a later version of its catalog is stored, and the files to get there. A catalog
-    /// that is not typed yet is rewritten completely.
+    /// in an earlier form is rewritten completely.
     #[must_use]
     pub fn next(&self, before: &Catalog, after: &Catalog) -> (Self, CatalogFiles) {
+        self.next_with(before, after, true)
+    }
+
+    /// Like [`next`](Self::next). Release 0.4 can read the files only if they have no references.
+    #[must_use]
+    pub fn next_with(
+        &self,
+        before: &Catalog,
+        after: &Catalog,
+        has_references: bool,
+    ) -> (Self, CatalogFiles) {
         let (mut next, mut files) = (self.clone(), CatalogFiles::default());
-        if self.is_typed {
+        if self.is_typed && self.has_references == has_references {
             next.update(before, after);
         } else {
             files.obsolete =
                 std::mem::take(&mut next.pages).into_iter().map(|page| page.file).collect();
-            next.objects = encoded(after);
+            next.objects = encoded(after, has_references);
             next.changed = next.objects.keys().copied().collect();
-            next.is_typed = true;
+            (next.is_typed, next.has_references) = (true, has_references);
         }
         if next.changed.len() > HEAD_OBJECTS_MAX {
             next.replace_pages(after.next_id(), &mut files);
         }
         let is_dropped = |id: &u64| !next.pages.is_empty() && !next.objects.contains_key(id);
         let dropped = next.changed.iter().copied().filter(is_dropped).collect();
-        let head = Document { pages: next.pages.clone(), dropped, ..Document::head_of(after) };
+        let pages = next.pages.clone();
+        let head = Document { has_references, pages, dropped, ..Document::head_of(after) };
         let objects = next.changed.iter().filter_map(|id| next.objects.get(id));
         files.head = head.to_text(objects);
         (next, files)
@@ -150,13 +182,16 @@ impl StoredCatalog {
         let mut names = BTreeSet::new();
         for Difference { namespace, name, former_id, .. } in &differences {
             names.insert((*namespace, name.as_str()));
-            if *former_id != after.id(*namespace, name) {
-                // Their dependencies have changed.
+            if *former_id != after.id(*namespace, name)
+                || before.reference(name) != after.reference(name)
+            {
+                // Their dependencies or references have changed.
                 let users = after.mentioning(Namespace::Relation, name);
                 names.extend(users.into_iter().map(|user| (Namespace::Relation, user)));
             }
         }
-        let encode = |(namespace, name)| Encoded::of(after, namespace, name);
+        let has_references = self.has_references;
+        let encode = |name| Encoded::of(after, name, has_references);
         for object in names.into_iter().filter_map(encode) {
             self.changed.insert(object.id);
             self.objects.insert(object.id, object);
@@ -190,6 +225,9 @@ impl StoredCatalog {
     }
 }
 
-fn encoded(catalog: &Catalog) -> OrdMap<u64, Encoded> {
-    Encoded::all_of(catalog).into_iter().map(|object| (object.id, object)).collect()
+fn encoded(catalog: &Catalog, with_references: bool) -> OrdMap<u64, Encoded> {
+    Encoded::all_of(catalog, with_references)
+        .into_iter()
+        .map(|object| (object.id, object))
+        .collect()
 }

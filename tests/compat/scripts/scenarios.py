@@ -670,6 +670,14 @@ class ColumnIds(Scenario):
         return {**self.stored_checks(), "total": query("SELECT total FROM total")}
 
 
+class PresentNames(ColumnIds):
+    """Like ColumnIds, with references in the catalog and present names in the files."""
+
+    def begin(self, cluster: Cluster, will_stop: bool) -> None:
+        super().begin(cluster, will_stop)
+        cluster.sql("ALTER TABLE t COMPACT")
+
+
 class PostgresDialect(Scenario):
     """Definitions in the dialect postgres, a sequence, and a transaction only on the timeline."""
 
@@ -1367,6 +1375,7 @@ def scenarios(is_adb8e90: bool) -> list[Scenario]:
         DroppedTables("dropped_tables"),
         Projects("projects"),
         ColumnIds("column_ids"),
+        PresentNames("present_names"),
         ExactTypes("exact_types"),
         Dialects("dialects", semantics.PINNED),
         Bounded("bounded", jobs.BOUNDED, resumes_itself=True),

@@ -20,6 +20,7 @@ mod mutable;
 mod names;
 mod pages;
 mod rebase;
+mod references;
 mod schemas;
 mod timeline;
 

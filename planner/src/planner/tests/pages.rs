@@ -47,6 +47,18 @@ impl Files {
 }
 
 #[test]
+fn the_references_in_a_page_follow_a_column_that_its_view_does_not_use() {
+    let mut files = Files::with_views(100);
+    files.session.settings.use_timeline(rainstorm_parser::settings::TimelineUse::Writes);
+    assert!(files.run("CREATE TABLE t (a INT, b INT); CREATE VIEW w AS SELECT a FROM t"));
+    let later: Vec<_> = (0..100).map(|it| format!("CREATE VIEW x{it} AS SELECT 1 AS a")).collect();
+    assert!(files.run(&later.join(";")));
+    assert!(files.run("ALTER TABLE t RENAME COLUMN b TO c"));
+    assert!(files.head.contains(r#""c": "b""#), "{}", files.head);
+    files.reload();
+}
+
+#[test]
 fn random_changes_are_read_back_from_the_pages() {
     let (mut files, mut state, mut accepted) = (Files::with_views(600), 1_u64, 0);
     assert!(files.run("CREATE SCHEMA s; CREATE ROLE r"));

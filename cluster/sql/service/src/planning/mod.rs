@@ -93,7 +93,7 @@ impl ScriptPlanner {
     pub(crate) fn new(node: &Context, workers: &Workers, timeline: &Arc<Opener>) -> Self {
         let planner = Self::without_timeline(node, workers);
         Self {
-            catalog: planner.catalog.in_cluster(timeline),
+            catalog: planner.catalog.in_cluster(timeline, &node.members),
             storage: planner
                 .storage
                 .with_extension(Arc::clone(timeline))

@@ -19,6 +19,7 @@ use rainstorm_core::time::ClockRef;
 use rainstorm_core::{Error, ErrorKind, Result};
 use rainstorm_jobs::Failure;
 use rainstorm_macros::boxed;
+use rainstorm_membership::MembershipRef;
 use rainstorm_planner::error::SqlErrors;
 use rainstorm_planner::steps::DROPPED_TABLE_RETENTION;
 use rainstorm_planner::{self as released, CatalogFiles, Planner, StoredCatalog};
@@ -96,6 +97,8 @@ pub(crate) struct SharedCatalog {
     planner: Planner,
     /// `None` outside a running cluster.
     timeline: Option<Arc<Opener>>,
+    /// `None` outside a running cluster.
+    members: Option<MembershipRef>,
     /// Set if it reads the timeline of a cluster that is not running.
     offline_clock: Option<ClockRef>,
     cached: Mutex<Option<Arc<Snapshot>>>,
@@ -110,6 +113,7 @@ impl SharedCatalog {
             store,
             planner,
             timeline: None,
+            members: None,
             offline_clock: None,
             cached: Mutex::default(),
             io: tokio::sync::Mutex::default(),
@@ -123,8 +127,8 @@ impl SharedCatalog {
     }
 
     /// Makes it commit through the timeline of a leader.
-    pub(crate) fn in_cluster(self, timeline: &Arc<Opener>) -> Self {
-        Self { timeline: Some(Arc::clone(timeline)), ..self }
+    pub(crate) fn in_cluster(self, timeline: &Arc<Opener>, members: &MembershipRef) -> Self {
+        Self { timeline: Some(Arc::clone(timeline)), members: Some(Arc::clone(members)), ..self }
     }
 
     /// Stores a catalog of release 0.2 or earlier in the newest format. That release, which would
@@ -198,7 +202,8 @@ impl SharedCatalog {
             return Box::pin(self.commit(base, &base.catalog)).await.map(|_| false);
         }
         let (before, after) = (Arc::clone(base), catalog.clone());
-        let encode = move || before.stored.next(&before.catalog, &after);
+        let is_mixed = self.members.as_ref().is_some_and(|members| members.has_release("0.4"));
+        let encode = move || before.stored.next_with(&before.catalog, &after, !is_mixed);
         let (stored, files) = planning_threads::on_thread(encode).await?;
         let _io = self.io.lock().await;
         if !lock(&self.cached).as_ref().is_some_and(|current| Arc::ptr_eq(current, base)) {
