@@ -35,7 +35,7 @@ pub(super) struct Object {
     default_grants: DefaultGrants,
     /// The ids of the objects that it uses.
     dependencies: Vec<u64>,
-    /// What the names of relations and of their columns mean in its definition.
+    /// The relations and columns that the names in its definition mean.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     references: BTreeMap<String, Reference>,
     /// The CREATE statement. For a materialized view, a sink, a source and an external catalog, it

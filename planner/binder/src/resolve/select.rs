@@ -18,12 +18,7 @@ impl Resolver<'_> {
     ) -> Columns {
         self.errors.extend(window::expand(select, order_by.as_deref_mut()));
         let mut scope = self.scope_of(select, order_by.as_deref(), outer);
-        self.edits
-            .iter_mut()
-            .for_each(|edits| edits.note_select(select, order_by.as_deref(), &scope));
-        if let Some(sources) = &mut self.sources {
-            sources.note_select(select, order_by.as_deref(), &scope, self.context.is_postgres());
-        }
+        self.note_select(select, order_by.as_deref(), &scope);
         let items = std::mem::take(&mut select.projection);
         select.projection =
             items.into_iter().flat_map(|item| output::written_out(item, &scope)).collect();
@@ -82,6 +77,16 @@ impl Resolver<'_> {
             postgres::unnest_apart(select);
         }
         scope.aliases
+    }
+
+    /// Shows a SELECT with its resolved FROM clause to a caller that collects edits or sources.
+    fn note_select(&mut self, select: &Select, order_by: Option<&OrderBy>, scope: &Scope<'_>) {
+        if let Some(edits) = &mut self.edits {
+            edits.note_select(select, order_by, scope);
+        }
+        if let Some(sources) = &mut self.sources {
+            sources.note_select(select, order_by, scope, self.context.is_postgres());
+        }
     }
 
     /// Resolves the FROM clause.

@@ -30,11 +30,11 @@ struct Use {
 /// Where a column of a SELECT or a relation is.
 #[derive(PartialEq, Eq)]
 enum Place {
-    /// It is an item of the SELECT list.
+    /// An item of the SELECT list.
     Item,
-    /// A `*` takes it from the relation at this position in FROM.
+    /// A column of a `*`, from the relation at this position in FROM.
     Star(usize),
-    /// It has this index, where ordinals or aliases count the columns.
+    /// The index, where ordinals or aliases count the columns.
     Index(usize),
 }
 
