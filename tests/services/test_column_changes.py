@@ -188,6 +188,10 @@ def test_copies_and_listings_of_a_table_have_the_present_names(rainstorm):
     sql("ALTER TABLE t DROP c; ALTER TABLE t ADD c INT DEFAULT 7; ALTER TABLE t COMPACT")
     directory = sql(FILES).fetchone()[0].rpartition("/")[0]
     assert rainstorm.run("fs", "cat", directory) == "b,a,c\n1,2,7\n"
+    for number, copy in enumerate(["/tables/copy", f"{directory}_copy"]):
+        rainstorm.run("fs", "cp", sql(FILES).fetchone()[0], f"{copy}/rows.parquet")
+        sql(f"CREATE TABLE copy{number} WITH ('path' = 'sdfs://{copy}') LIKE t")
+        assert sql(f"SELECT b, a, c FROM copy{number}").fetchall() == [(1, 2, 7)]
     for kind in "parquet", "json":
         path = rainstorm.directory / kind
         sql(f"CREATE TABLE of_{kind} WITH ('path' = '{path}', 'format' = '{kind}') LIKE t")

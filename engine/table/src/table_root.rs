@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures::{StreamExt, TryStreamExt};
 use object_store::path::Path;
 use object_store::{GetOptions, ObjectMeta, ObjectStore, ObjectStoreExt};
-use rainstorm_core::connector::timeline::{DIRECTORY, is_managed_directory};
+use rainstorm_core::connector::timeline::is_managed_directory;
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::results::{Announcement, Announcements};
 use rainstorm_core::storage::{Storage, s3};
@@ -92,10 +92,11 @@ impl TableRoot {
         is_system_directory(&self.scheme, &self.path)
     }
 
-    /// Returns the bytes of a Parquet file. Its columns are read by their ids only among the managed relations.
+    /// Returns the bytes of a Parquet file. Its columns are read by their ids only in the directory of a managed relation.
     #[doc(hidden)]
     pub fn parquet_bytes(&self, file: ObjectMeta) -> ParquetBytes {
-        let is_copy = !self.display(&file.location).starts_with(DIRECTORY);
+        let directory: Path = file.location.parts().take(2).collect();
+        let is_copy = !is_managed_directory(&self.display(&directory));
         ParquetBytes::new(Arc::clone(&self.store), file).keeping_names(is_copy)
     }
 

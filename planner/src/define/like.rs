@@ -47,7 +47,9 @@ pub(super) fn template(
         copy.attributes.indexes = constraints.map(renamed).collect();
     }
     let own_path = create.options.iter().find(|option| option.key == "path");
-    if own_path.zip(table.options.get("path")).is_some_and(|(own, of)| !own.value.starts_with(of)) {
+    if let Some((own, directory)) = own_path.zip(table.options.get("path"))
+        && !format!("{}/", own.value).starts_with(&format!("{directory}/"))
+    {
         copy.forget_ids();
     }
     check_conflicts(table, create)?;
