@@ -93,10 +93,7 @@ impl Definer<'_> {
                     change.materialized(&seen, &view).ok_or_else(|| refused(&view.table.name))?,
                 ),
                 // It never sees a later column, but a dump of its text would.
-                None if change.takes_name_from(&seen[0], &view) => {
-                    change.materialized(&seen, &view)
-                }
-                None => None,
+                None => change.without_new_column(&seen, &view),
             };
             if let Some(followed) = followed {
                 session.catalog.put_table(followed);
@@ -112,26 +109,44 @@ fn shared(session: &Session) -> Session {
 }
 
 impl Change<'_> {
-    /// Returns whether the query of a view would mean something else, or nothing, if it saw the new column.
-    fn takes_name_from(&self, session: &Session, view: &MaterializedView) -> bool {
-        let takes_name = || {
-            view.query.to_lowercase().contains(&self.name.to.to_lowercase()).then_some(())?;
-            let before = materialized::reopened(session, view).ok()?.0;
-            let mut table = TableDefinition::clone(before.catalog.exact_table(&self.name.table)?);
-            table.columns.push(undeclared(&self.name.to, DataType::Null));
-            table
-                .attributes
-                .visible_columns
-                .iter_mut()
-                .for_each(|it| it.push(self.name.to.clone()));
-            let mut after = before.clone();
-            after.catalog.put_table(table);
-            let plain =
-                with_text(&view.table.name, Pin::of(before.settings.semantics()), &view.query)?;
-            let is_invalid = || bind_view(self.definer.context(&after), &plain).is_err();
-            Some(self.definer.captured_name([&before, &after], &plain).is_some() || is_invalid())
+    /// Returns a view with other texts, if its query would mean something else, or nothing, with the new column.
+    fn without_new_column(
+        &self,
+        seen: &[Session; 2],
+        view: &MaterializedView,
+    ) -> Option<TableDefinition> {
+        (!view.table.is_sink()).then_some(())?;
+        let before = materialized::reopened(&seen[0], view).ok()?.0;
+        let table = before.catalog.exact_table(&self.name.table)?;
+        let mut wider = TableDefinition::clone(table);
+        wider.columns.push(undeclared(&self.name.to, DataType::Null));
+        wider.attributes.visible_columns.iter_mut().for_each(|it| it.push(self.name.to.clone()));
+        let mut after = before.clone();
+        after.catalog.put_table(wider);
+        let plain =
+            |sql: &str| with_text(&view.table.name, Pin::of(before.settings.semantics()), sql);
+        let binds = |session: &Session, sql: &str| {
+            plain(sql).is_some_and(|plain| bind_view(self.definer.context(session), &plain).is_ok())
         };
-        !view.table.is_sink() && takes_name() == Some(true)
+        let is_captured = |sql: &str| {
+            plain(sql)
+                .and_then(|plain| self.definer.captured_name([&before, &after], &plain))
+                .is_some()
+        };
+        let has_name = view.query.to_lowercase().contains(&self.name.to.to_lowercase());
+        (is_captured(&view.query) || has_name && !binds(&after, &view.query)).then_some(())?;
+        let qualified = self.materialized(seen, view)?;
+        if !is_captured(qualified.materialized_query()?) {
+            return Some(qualified);
+        }
+        // A `*` or a whole row cannot be qualified, so a subquery hides the column.
+        let hide = |sql: &str| {
+            let is_table = |name: &Ident| before.table(&name.value) == Some(table);
+            let is_postgres = before.settings.is_postgres();
+            let hidden = with_subquery_for(sql, is_postgres, is_table, &self.columns_of(table));
+            hidden.ok().filter(|hidden| binds(&before, hidden)).ok_or(())
+        };
+        view.with_texts(hide).ok().map(|hidden| Arc::unwrap_or_clone(hidden.table))
     }
 
     fn materialized(

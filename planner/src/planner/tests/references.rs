@@ -200,6 +200,20 @@ fn the_text_of_a_materialized_view_is_qualified_only_if_a_later_column_would_tak
 }
 
 #[test]
+fn the_text_of_a_materialized_view_hides_a_later_column_from_a_star_that_it_would_change() {
+    let session = session_after(&[
+        "CREATE MATERIALIZED VIEW v AS WITH c AS (SELECT *, net * 2 AS z FROM refunds) SELECT z FROM c",
+        "ALTER TABLE refunds ADD z INT",
+    ]);
+    assert_eq!(
+        texts(&session.catalog, &["v"]),
+        [
+            "WITH c AS (SELECT *, net * 2 AS z FROM (SELECT \"id\", net FROM refunds) AS refunds) SELECT z FROM c"
+        ]
+    );
+}
+
+#[test]
 fn a_view_in_the_default_dialect_follows_its_sequence_until_that_is_dropped() {
     let mut session = session_after(&[
         "CREATE SEQUENCE q; CREATE VIEW v AS SELECT nextval('q') AS n",
