@@ -70,6 +70,23 @@ def test_a_change_above_the_state_needs_no_input(rainstorm):
 
 
 @pytest.mark.shared_cluster
+def test_another_way_to_a_log_must_have_its_history(rainstorm):
+    over_rows = SUMS.replace("FROM t", "FROM early")
+    api = expired(rainstorm, early="SELECT k, n FROM t", v=SUMS, w=over_rows)
+    api.sql(f"CREATE MATERIALIZED VIEW late {FRESH} AS SELECT k, n FROM t")
+    api.sql(f"CREATE MATERIALIZED VIEW later {FRESH} AS SELECT k, n FROM late")
+    api.sql("ALTER TABLE t RENAME TO u")
+    for view, source in [("v", "late"), ("v", "later"), ("w", "late"), ("w", "u")]:
+        query = SUMS.replace("FROM t", f"FROM {source}")
+        refusal = api.run(f"ALTER MATERIALIZED VIEW {view} AS {query}").text
+        assert "u' from offset 3 instead of 0" in refusal
+    assert replaced(api, "v", over_rows) == [[1, 3], [2, 5]]
+    # One of its inputs has the history.
+    both = SUMS.replace("FROM t", "FROM (SELECT k, s AS n FROM v UNION ALL SELECT k, n FROM u)")
+    assert replaced(api, "w", both) == [[1, 3], [2, 5]]
+
+
+@pytest.mark.shared_cluster
 def test_an_http_table_loses_a_column_under_its_view(rainstorm):
     api = expired(rainstorm, v=SUMS)
     api.sql("ALTER TABLE t SET ('retention' = '1 h')")

@@ -16,7 +16,7 @@
 //! - `backlog`: whether a build has caught up with its inputs
 //! - `inputs`: whether it can continue to follow its tables
 //! - `moving`: when a build of release 0.2 moves to the timeline
-//! - `origins`: whether a new build would lose rows
+//! - `origins`, `indirect_origins`: whether a new build would lose rows
 //! - `unique`: checks its unique indexes
 //! - `forbidden`: whether it must not run
 //! - `builds`: what the leader knows of each build
@@ -30,6 +30,7 @@ mod errors;
 mod facts;
 mod forbidden;
 pub(crate) mod indexes;
+mod indirect_origins;
 mod inputs;
 pub(super) mod late_rows;
 mod messages;

@@ -80,6 +80,21 @@ impl Origins {
         Self(renamed.collect())
     }
 
+    /// Returns those of one table under its present name. They may have been recorded under a `former` one.
+    pub(super) fn in_table(&self, table: &str, former: &str) -> Self {
+        let known = self.0.get_key_value(former).or_else(|| self.0.get_key_value(table));
+        let Some((name, splits)) = known else { return Self::default() };
+        let mut splits = splits.clone();
+        if let Some(offset) = splits.remove(name) {
+            splits.insert(table.to_owned(), offset);
+        }
+        Self([(table.to_owned(), splits)].into())
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.splits().next().is_none()
+    }
+
     /// Returns the origins of a draft, whose own would be `later`. It inherits these for the tables that it
     /// does not read again. `former_name` gives the name that a table has here.
     ///
@@ -93,12 +108,7 @@ impl Origins {
     ) -> Result<Self, (String, String)> {
         for (table, splits) in &mut later.0 {
             let own = Self([(table.clone(), splits.clone())].into());
-            let former = Some(former_name(table)).filter(|name| self.0.contains_key(name));
-            let known = self.0.get_key_value(&former.unwrap_or_else(|| table.clone()));
-            let known = Self(
-                known.map(|(name, splits)| (name.clone(), splits.clone())).into_iter().collect(),
-            );
-            let mut known = known.named_as_in(&own, |_| table.clone());
+            let mut known = self.in_table(table, &former_name(table));
             if !is_read_again(table) {
                 *splits = known.0.remove(table).unwrap_or_default();
             } else if let Some(lost) = known.missed_by(&own) {
@@ -118,7 +128,7 @@ impl Origins {
     }
 
     /// Describes the rows that a build with these origins has, and a `later` one would miss.
-    fn missed_by(&self, later: &Self) -> Option<String> {
+    pub(super) fn missed_by(&self, later: &Self) -> Option<String> {
         let skipped = later.splits().find_map(|(table, split, now)| {
             let then = self.offset(table, split).unwrap_or(0);
             let place = if split == table { String::new() } else { format!(" of {split}") };

@@ -288,29 +288,34 @@ impl Pipelines {
         original: &Original,
         candidate: &Candidate,
     ) -> Result<Origins, String> {
+        const NEW_VIEW: &str = "a new view starts with the rows that remain";
+        let unknown = |error| format!("cannot tell whether its inputs have their history: {error}");
         let mut later = match self.origins(draft, record, catalog).await {
-            Ok(origins) => origins,
             Err(_) if candidate.repeated.is_empty() => Origins::default(),
-            Err(error) => {
-                return Err(format!("cannot tell whether its inputs have their history: {error}"));
-            }
+            later => later.map_err(unknown)?,
         };
         let added = later.retain(|table| !candidate.added.iter().any(|added| added == table));
         let cause = |table: &str| {
             candidate.repeated.iter().find(|it| it.0 == table).map(|it| it.1.as_str())
         };
         let former_name = |table: &str| original.table.input_name_in(original.build, table);
-        match original.origins.inherited_by(later, |table| cause(table).is_some(), former_name) {
-            Ok(mut origins) => {
-                origins.extend(added);
-                Ok(origins)
-            }
-            Err((table, lost)) => Err(format!(
+        let inherited =
+            original.origins.inherited_by(later, |table| cause(table).is_some(), former_name);
+        let mut origins = inherited.map_err(|(table, lost)| {
+            format!(
                 "{}, so it must be computed again, but {lost}; KEEP STATE applies a changed filter or \
-                 expression or a new aggregate to future rows only, and a new view starts with the rows that remain",
+                 expression or a new aggregate to future rows only, and {NEW_VIEW}",
                 cause(&table).unwrap_or_default()
-            )),
+            )
+        })?;
+        origins.extend(added);
+        if !candidate.added.is_empty() {
+            let lost = self.lost_through_other_views((draft, &origins), catalog, &original.table);
+            if let Some(lost) = Box::pin(lost).await.map_err(unknown)? {
+                return Err(format!("{lost}; {NEW_VIEW}"));
+            }
         }
+        Ok(origins)
     }
 }
 
