@@ -37,7 +37,7 @@ pub(crate) async fn apply(host: &ProjectHost, project: &Arc<Project>) -> Result<
         let sql = Sql::new(format!("DROP JOB IF EXISTS {}", text_sql(job)), &project.settings);
         host.execute(sql.request()).await?;
     }
-    run(host, &first.before).await?;
+    run(host, &first, &first.before).await?;
     let has_waited = await_copies(host, project).await?;
     let mut rest = first;
     let objects = rest.objects.clone();
@@ -55,7 +55,7 @@ pub(crate) async fn apply(host: &ProjectHost, project: &Arc<Project>) -> Result<
     if !rest.switch.is_empty() {
         host.switch(&rest.base, &rest.staged, &rest.switch, &rest.versions).await?;
     }
-    run(host, &rest.after).await?;
+    run(host, &rest, &rest.after).await?;
     for job in &rest.jobs {
         start_job(host, project, job).await?;
     }
@@ -78,9 +78,13 @@ fn check_losses(plan: &Plan, project: &Project) -> Result<()> {
     }))
 }
 
-async fn run(host: &ProjectHost, steps: &[Step]) -> Result<()> {
+async fn run(host: &ProjectHost, plan: &Plan, steps: &[Step]) -> Result<()> {
     for (index, Step { object, sql }) in steps.iter().enumerate() {
         if index == 0 || steps[index - 1].object != *object {
+            for job in plan.writers.get(object).into_iter().flatten() {
+                host.report(format!("stopping job {job}")).await?;
+                host.stop_job(job).await?;
+            }
             host.report(format!("applying {} {}", object.kind.name(), object.name)).await?;
         }
         host.execute(sql.request()).await.map_err(|failed| sql.place(failed))?;

@@ -216,7 +216,12 @@ impl Sql {
         Ok(!steps.iter().any(|step| matches!(step, Step::Job(job) if !job.bounded)))
     }
 
-    fn plan(&self, catalog: &Catalog, planner: &Planner) -> Result<(Catalog, Vec<Step>)> {
+    /// Also returns the steps of the statement.
+    pub(crate) fn plan(
+        &self,
+        catalog: &Catalog,
+        planner: &Planner,
+    ) -> Result<(Catalog, Vec<Step>)> {
         let settings = self.settings.clone();
         let mut session = Session { catalog: catalog.clone(), settings, ..Session::default() };
         session.settings.use_timeline(TimelineUse::Writes);

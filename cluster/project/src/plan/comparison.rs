@@ -1,11 +1,14 @@
 //! The order in which a plan is made, and the rules for the objects that have no module of their own.
 
+use std::sync::Arc;
+
 use rainstorm_catalog::{
     Catalog, EnumDefinition, Namespace, Relation, SequenceDefinition, SequenceOptions, text_sql,
 };
 use rainstorm_core::wording::identifier_sql;
 use rainstorm_parser::syntax::{IndexCommand, Statement, ViewCommand};
 use rainstorm_planner::{Planner, Switched};
+use rainstorm_sql_service::is_migration;
 use sqlparser::ast::Ident;
 
 use super::{Action, Change, Owners, Plan, Step};
@@ -320,7 +323,7 @@ impl<'a> Comparison<'a> {
 
     /// Adds a step before the switch.
     pub(super) fn run_before(&mut self, object: &Object, sql: Sql) -> Result<()> {
-        self.actual = sql.planned_on(&self.actual, self.planner)?;
+        self.assume(object, &sql)?;
         self.switched = None;
         self.plan.before.push(Step { object: object.clone(), sql });
         Ok(())
@@ -328,8 +331,25 @@ impl<'a> Comparison<'a> {
 
     /// Adds a step after the switch, which must be complete.
     pub(super) fn run_after(&mut self, object: &Object, sql: Sql) -> Result<()> {
-        self.actual = sql.planned_on(&self.actual, self.planner)?;
+        self.assume(object, &sql)?;
         self.plan.after.push(Step { object: object.clone(), sql });
+        Ok(())
+    }
+
+    /// Applies a step to the actual catalog, and notes a table that no job may write during it.
+    fn assume(&mut self, object: &Object, sql: &Sql) -> Result<()> {
+        let (after, steps) = sql.plan(&self.actual, self.planner)?;
+        let checked = match object.kind {
+            Kind::Table if steps.iter().any(is_migration) => Some(&object.name),
+            Kind::Index => index_named(&after, &object.name)
+                .filter(|(table, index)| index.unique.is_some() && !table.is_materialized_view())
+                .map(|(table, _)| &table.name),
+            _ => None,
+        };
+        if let Some(table) = checked.and_then(|name| self.initial.exact_table(name)) {
+            self.plan.checked_tables.insert(object.clone(), Arc::clone(table));
+        }
+        self.actual = after;
         Ok(())
     }
 

@@ -9,7 +9,7 @@ use super::views::{has_same_columns, is_same_function, is_same_view};
 use super::{Action, Change, Owners, Plan};
 use crate::declaration::{Declaration, Project};
 use crate::object::{Kind, Object};
-use crate::problem::Result;
+use crate::problem::{Problems, Result};
 use crate::statement::{FOLLOWING, is_same_sql};
 
 /// A job that is to be started.
@@ -63,6 +63,31 @@ impl Plan {
                 self.changes
                     .insert(job.clone(), Change { output, loss, ..Change::new(Action::Dropped) });
             }
+        }
+        Ok(())
+    }
+
+    /// Finds the jobs that must stop for a step. Fails for one that the plan does not start again or drop.
+    pub(super) fn find_writers(&mut self, host: &ProjectHost, project: &Project) -> Result<()> {
+        for (object, table) in &self.checked_tables {
+            let Some(stored) = table.managed() else { continue };
+            let mut jobs = host.writers_of(stored.url());
+            jobs.retain(|job| !self.dropped_jobs.contains(job));
+            for job in &jobs {
+                let change = self.changes.get_mut(&Object::new(Kind::Job, job));
+                let Some(change) = change.filter(|change| change.action != Action::Unchanged)
+                else {
+                    let message =
+                        format!("cannot change {object}: job {job} writes table '{}'", table.name);
+                    let problem = match project.declaration(object) {
+                        Some(declaration) => declaration.place.problem(message),
+                        None => Problems::new(message),
+                    };
+                    return Err(problem.with_help("stop that job first"));
+                };
+                change.reasons.push(format!("it is stopped before {object} changes"));
+            }
+            self.writers.insert(object.clone(), jobs);
         }
         Ok(())
     }

@@ -22,7 +22,7 @@ mod views;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rainstorm_catalog::Catalog;
+use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_planner::Switch;
 use rainstorm_proto::current::projects::{ObjectChange, Outcome};
 use rainstorm_sql_service::{NewVersion, ProjectHost};
@@ -102,6 +102,10 @@ pub(crate) struct Plan {
     pub(crate) versions: Vec<NewVersion>,
     pub(crate) after: Vec<Step>,
     pub(crate) jobs: Vec<JobStart>,
+    /// The table whose rows the steps of an object check or convert.
+    checked_tables: BTreeMap<Object, Arc<TableDefinition>>,
+    /// The jobs that write such a table, and must stop before the steps of that object.
+    pub(crate) writers: BTreeMap<Object, Vec<String>>,
     /// The catalog before the switch.
     pub(crate) base: Catalog,
     /// The definitions that the new versions use.
@@ -126,6 +130,7 @@ impl Plan {
         let mut plan = host.plan(compare).await??;
         plan.preview_versions(host, project, &initial).await?;
         plan.compare_jobs(host, project, owners).await?;
+        plan.find_writers(host, project)?;
         for (object, change) in &mut plan.changes {
             if change.action == Action::Unchanged
                 && plan.objects.contains(object)

@@ -1,6 +1,6 @@
 //! Plans and applies each kind of change.
 
-use rainstorm_testing::Cluster;
+use rainstorm_testing::{Cluster, eventually};
 
 use super::{actions, write_project};
 use crate::program;
@@ -95,6 +95,44 @@ async fn a_job_is_checked_against_its_state_before_it_is_stopped() {
     change(&cluster, &regrouped, &["--allow-loss", "j"], &[("j", "rebuilt")]).await;
     cluster.sql("STOP JOB 'j'").await;
     change(&cluster, &regrouped, &[], &[("j", "altered")]).await;
+}
+
+#[tokio::test]
+async fn a_job_is_stopped_before_the_rows_of_its_target_are_checked() {
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    let insert =
+        "INSERT INTO a SELECT n FROM t /*+ OPTIONS('source.monitor-interval' = '50 ms') */";
+    let interval = "SET 'execution.checkpointing.interval' = '100 ms';";
+    let first = format!(
+        "CREATE TABLE t (n INT); CREATE TABLE a (n INT); CREATE TABLE b (n BIGINT);
+         {interval} SET 'pipeline.name' = 'j'; {insert};"
+    );
+    let has_rows = async |table: &str, count: &str| {
+        let query = format!("SELECT COUNT(*) FROM {table}");
+        let look = async || (cluster.sql(&query).await == [count]).then_some(());
+        eventually("the job has written", look).await;
+    };
+    let created = [("a", "created"), ("b", "created"), ("j", "created"), ("t", "created")];
+    change(&cluster, &first, &[], &created).await;
+    cluster.sql("INSERT INTO t VALUES (1)").await;
+    has_rows("a", "1").await;
+
+    let wider = first.replace("(n INT)", "(n BIGINT)");
+    write_project(&cluster, "p", &[("a.sql", &wider)]);
+    let other = format!("{interval} {insert} WHERE n < 0");
+    std::fs::write(cluster.path("other.sql"), other).unwrap();
+    cluster.output(&["submit", "other.sql", "--name", "other"]).await;
+    refuses(&cluster, &["plan", "p"], "job other writes table 'a'").await;
+    cluster.sql("STOP JOB 'other'").await;
+    change(&cluster, &wider, &[], &[("a", "altered"), ("j", "state-kept"), ("t", "altered")]).await;
+    cluster.sql("INSERT INTO t VALUES (5000000000)").await;
+    has_rows("a", "2").await;
+
+    let moved = wider.replace("INTO a", "INTO b") + "CREATE UNIQUE INDEX by_n ON a (n);";
+    change(&cluster, &moved, &["--allow-loss", "j"], &[("by_n", "created"), ("j", "rebuilt")])
+        .await;
+    has_rows("b", "2").await;
+    assert_eq!(cluster.sql("SELECT n FROM a ORDER BY n").await, ["1", "5000000000"]);
 }
 
 #[tokio::test]

@@ -8,6 +8,7 @@ use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_core::Error;
 use rainstorm_core::connector::timeline::is_managed_directory;
 use rainstorm_core::graph::{JobGraph, SinkSpec, SinkTarget};
+use rainstorm_master::registry::job::Job;
 use rainstorm_planner::transaction::LockMode;
 use rainstorm_planner::write::UniqueIndex;
 use rainstorm_proto::client::ExecuteRequest;
@@ -156,12 +157,17 @@ impl Scripts {
 
     /// Returns a running job that writes the table with this URL.
     pub(super) fn running_writer(&self, url: &str) -> Option<String> {
+        self.running_writers(url).first().map(|job| job.id.as_str().to_owned())
+    }
+
+    /// Returns all such jobs.
+    pub(super) fn running_writers(&self, url: &str) -> Vec<Arc<Job>> {
         let writes = |graph: &JobGraph| {
             graph.stages.iter().any(|stage| stage.sink.as_ref().and_then(managed_url) == Some(url))
         };
-        let running = self.jobs.unfinished().0;
-        let job = running.iter().find(|job| job.graph().is_some_and(|graph| writes(&graph)))?;
-        Some(job.id.as_str().to_owned())
+        let mut running = self.jobs.unfinished().0;
+        running.retain(|job| job.graph().is_some_and(|graph| writes(&graph)));
+        running
     }
 
     /// Refuses a job that was planned before the table that it writes got a unique index or a constraint.

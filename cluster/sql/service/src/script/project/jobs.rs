@@ -122,6 +122,11 @@ impl ProjectHost {
         Ok(JobStanding { submitted, definitions, fit })
     }
 
+    /// Returns the names of the running jobs that write the stored table with this URL.
+    pub fn writers_of(&self, url: &str) -> Vec<String> {
+        self.scripts.running_writers(url).iter().map(|job| job.script.clone()).collect()
+    }
+
     /// Stops a job, unless it has stopped.
     #[boxed]
     pub async fn stop_job(&self, name: &str) -> Result<(), Failed> {

@@ -27,6 +27,7 @@ use tonic::Status;
 pub use self::jobs::{JobFit, JobStanding, SubmittedJob};
 use super::Scripts;
 use super::pipelines::resigned;
+pub use super::transaction::migration::is_migration;
 pub use super::views::switch::{NewVersion, Preview};
 use crate::directory_records::{self, Record};
 use crate::events::{Events, Stop, cancelled, failed_with, send};

@@ -25,6 +25,14 @@ pub(in crate::script) fn lacks_transaction(planned: &Planned) -> bool {
     planned.steps.iter().any(|step| matches!(step, Step::Transaction(TransactionStep::Required)))
 }
 
+/// Returns whether a step checks or converts the rows of a table.
+pub fn is_migration(step: &Step) -> bool {
+    match step {
+        Step::Write(write) => write.purpose != Purpose::Statement,
+        other => matches!(other, Step::Transaction(TransactionStep::Truncate(_))),
+    }
+}
+
 impl Scripts {
     /// Runs such a statement in a transaction of its own. A longer script runs statement by statement.
     pub(in crate::script) async fn run_in_transaction(
@@ -52,12 +60,8 @@ impl Scripts {
 
     /// Refuses to check or convert the rows of a table that a job writes, because jobs take no locks.
     pub(in crate::script) fn check_no_job_writes(&self, planned: &Planned) -> Result<(), Stop> {
-        let migrates = |step: &Step| match step {
-            Step::Write(write) => write.purpose != Purpose::Statement,
-            other => matches!(other, Step::Transaction(TransactionStep::Truncate(_))),
-        };
-        let Some(before) = planned.shared_catalog().filter(|_| planned.steps.iter().any(migrates))
-        else {
+        let migrates = planned.steps.iter().any(is_migration);
+        let Some(before) = planned.shared_catalog().filter(|_| migrates) else {
             return Ok(());
         };
         for table in altered_tables(&before.catalog, planned.catalog()) {
