@@ -1,4 +1,8 @@
-"""A project with a source."""
+"""Projects with a source, and with an http table."""
+
+from api import Api, json_lines, result
+from host import wait_until
+from test_view_history import STORED
 
 VIEWS = "CREATE MATERIALIZED VIEW best AS SELECT MAX(mood) AS mood, SUM(n) AS n FROM shop.days;"
 TEST = """TEST 'the order of the labels';
@@ -38,3 +42,39 @@ def test_a_source_is_applied_declared_for_tests_and_dropped(rainstorm, postgres,
     (project / "all.sql").write_text("")
     rainstorm.run("apply", str(project), "--allow-loss=shop", "--allow-loss=best")
     assert rainstorm.sql("SHOW SOURCES") == []
+
+
+def test_moving_a_log_behind_other_views_loses_no_history_without_a_flag(rainstorm, tmp_path):
+    rainstorm.start_cluster()
+    api, project = Api.of(rainstorm), tmp_path / "p"
+    project.mkdir()
+
+    def apply(*flags, column="INT", plain="", **views):
+        table = f"CREATE TABLE t (n {column}) WITH ('connector' = 'http', 'retention' = '1 s');"
+        texts = [f"CREATE MATERIALIZED VIEW {name} AS {query};" for name, query in views.items()]
+        (project / "all.sql").write_text(" ".join([table, plain, *texts]))
+        return rainstorm.attempt("apply", str(project), *flags).stderr
+
+    total, copy = "SELECT SUM(n) AS s FROM {}".format, "SELECT n FROM t"
+    apply(early=copy, a=total("t"), b="SELECT s FROM a")
+    result(api.post("t", json_lines([2, 3])))
+    wait_until("the rows expire", lambda: api.sql(f"SELECT * FROM t {STORED}") == [])
+
+    errors = apply(early=copy, staged=copy, a=total("staged"), b="SELECT s FROM a")
+    assert "--allow-loss a" in errors
+    assert "--allow-loss b" in apply(early=copy, a=total("t"), b=total("t"))
+    plain = f"CREATE VIEW a AS {total('t')};"
+    assert "--allow-loss b" in apply("--allow-loss=a", plain=plain, early=copy, b="SELECT s FROM a")
+
+    # The new view reads one that has the history, and that keeps it although it changes.
+    kept = {"early": "SELECT n + 1 AS n FROM t", "staged": "SELECT n FROM early"}
+    assert "error" not in apply(**kept, a=total("staged"), b="SELECT s FROM a")
+    assert api.sql("FLUSH; SELECT * FROM b") == [[7]]
+    assert "error" not in apply("--allow-loss=b", **kept, a=total("staged"), b=total("t"))
+    assert api.sql("SELECT * FROM b") == [[None]]
+
+    flags = [f"--allow-loss={name}" for name in ("early", "staged", "a", "b")]
+    assert "error" not in apply(*flags)
+    assert "error" not in apply(column="BIGINT")
+    result(api.post("t", json_lines([2**40])))
+    rainstorm.run("plan", str(project))

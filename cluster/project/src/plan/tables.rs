@@ -118,6 +118,16 @@ fn are_same(one: Option<&String>, other: Option<&String>) -> bool {
     one.zip(other).map_or(one == other, |(one, other)| is_same_sql(one, other))
 }
 
+/// Returns the statement that gives a column of an `http` table another type, which ALTER TABLE cannot do.
+fn with_type_of(new: &Column, table: &TableDefinition) -> String {
+    let mut table = table.clone();
+    for column in table.columns.iter_mut().filter(|column| column.name == new.name) {
+        column.data_type = new.data_type.clone();
+        column.sql_type = new.sql_type.clone();
+    }
+    table.to_sql().replacen("CREATE", "CREATE OR REPLACE", 1)
+}
+
 fn impossible(reason: impl Into<String>) -> Edit {
     Edit { reason: reason.into(), sql: None, loss: None }
 }
@@ -236,7 +246,12 @@ impl<'a> Pair<'a> {
             let may_lose = present.managed().is_some() && !old.is_narrower_than(new);
             let loss =
                 may_lose.then(|| format!("what the new type of column '{name}' cannot hold"));
-            edits.push(Edit { loss, ..alter("type", &format!("TYPE {}", type_in(wanted, new))) });
+            let mut edit =
+                Edit { loss, ..alter("type", &format!("TYPE {}", type_in(wanted, new))) };
+            if present.managed().is_some_and(|stored| stored.is_log) {
+                edit.sql = Some(with_type_of(new, present));
+            }
+            edits.push(edit);
         }
         if !are_same(present.constraints.defaults.get(name), wanted.constraints.defaults.get(name))
         {
