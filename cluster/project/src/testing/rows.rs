@@ -53,29 +53,31 @@ fn texts(values: &ArrayRef, to: &DataType) -> Result<Vec<String>, ArrowError> {
     let convert = |values: &dyn Array, to: &DataType| {
         cast_with_options(values, to, &CastOptions { safe: false, ..CastOptions::default() })
     };
-    // A cast of a string would drop the digits that the type lacks.
-    if let DataType::Timestamp(_, zone) = to
-        && values.data_type().is_string()
-        && let Ok(exact) =
-            convert(values, &DataType::Timestamp(TimeUnit::Microsecond, zone.clone()))
-    {
-        return texts(&exact, to);
-    }
     let own = formatted(values)?;
     if values.data_type() == to {
         return Ok(own);
     }
+    let exact =
+        if values.data_type().is_string() { finest(to) } else { values.data_type().clone() };
+    let exactly = |value: &dyn Array| convert(value, &exact).and_then(|it| formatted(&it)).ok();
     let converted = |(row, own): (usize, String)| {
-        let Ok(value) = convert(&values.slice(row, 1), to) else { return Ok(own) };
-        let is_exact = values.data_type().is_string()
-            || convert(&value, values.data_type())
-                .ok()
-                .map(|back| formatted(&back))
-                .transpose()?
-                .is_none_or(|back| back[0] == own);
+        let given = values.slice(row, 1);
+        let Ok(value) = convert(&given, to) else { return Ok(own) };
+        let is_exact = exactly(&given).zip(exactly(&value)).is_none_or(|(one, other)| one == other);
         Ok(if is_exact { formatted(&value)?.swap_remove(0) } else { own })
     };
     own.into_iter().enumerate().map(converted).collect()
+}
+
+/// Returns a type that keeps the digits which the cast of a string to this type would drop.
+fn finest(data_type: &DataType) -> DataType {
+    match data_type {
+        DataType::Timestamp(_, zone) => DataType::Timestamp(TimeUnit::Microsecond, zone.clone()),
+        DataType::Date32 => DataType::Timestamp(TimeUnit::Microsecond, None),
+        DataType::Time32(_) | DataType::Time64(_) => DataType::Time64(TimeUnit::Nanosecond),
+        DataType::Decimal128(..) => DataType::Decimal256(76, 38),
+        other => other.clone(),
+    }
 }
 
 fn formatted(values: &ArrayRef) -> Result<Vec<String>, ArrowError> {
