@@ -117,3 +117,13 @@ async fn a_view_that_cannot_be_built_is_not_created() {
     let ran = cluster.run(["run", "view.sql"]).await;
     assert!(ran.stderr.contains("belongs to the catalog"), "{}", ran.stderr);
 }
+
+#[tokio::test]
+async fn a_script_can_read_a_view_that_it_creates_and_drops() {
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    let script = "CREATE TABLE t (n INT); INSERT INTO t VALUES (1), (2);
+        CREATE MATERIALIZED VIEW IF NOT EXISTS total AS SELECT SUM(n) AS n FROM t;
+        SELECT n FROM total; DROP MATERIALIZED VIEW IF EXISTS TOTAL";
+    assert_eq!(cluster.sql(script).await, ["3"]);
+    assert_eq!(cluster.sql("SELECT COUNT(*) FROM rainstorm.materialized_views").await, ["0"]);
+}

@@ -2,7 +2,8 @@
 //!
 //! Any other script is planned as a whole. Here the definitions that a statement sees depend on whether the
 //! earlier ones have been rolled back. A script that adds a unique index is split too, because that index
-//! is checked against the rows of the earlier statements.
+//! is checked against the rows of the earlier statements. So is one that drops a materialized view which it
+//! creates, because a view is built only while the catalog has it.
 
 use std::sync::Arc;
 
@@ -10,6 +11,7 @@ use rainstorm_planner::prepared::StatementText;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Timestamp;
 use sqlparser::keywords::Keyword;
+use sqlparser::tokenizer::Token;
 
 use super::Scripts;
 use crate::events::{Events, Stop};
@@ -19,7 +21,8 @@ pub(super) fn parts(request: &ExecuteRequest) -> Option<Vec<StatementText>> {
     may_control(&request.text).then_some(())?;
     let statements = statements(request)?;
     (statements.iter().any(controls) && statements.iter().any(StatementText::defines)
-        || statements.iter().any(adds_unique_index))
+        || statements.iter().any(adds_unique_index)
+        || drops_new_view(&statements))
     .then_some(statements)
 }
 
@@ -32,8 +35,18 @@ pub(super) fn statements(request: &ExecuteRequest) -> Option<Vec<StatementText>>
 
 /// Returns whether a text is worth tokenizing.
 fn may_control(text: &str) -> bool {
-    const WORDS: [&str; 9] =
-        ["begin", "start", "commit", "end", "rollback", "abort", "savepoint", "unique", "alter"];
+    const WORDS: [&str; 10] = [
+        "begin",
+        "start",
+        "commit",
+        "end",
+        "rollback",
+        "abort",
+        "savepoint",
+        "unique",
+        "alter",
+        "drop",
+    ];
     text.trim_end().trim_end_matches(';').contains(';')
         && text
             .split(|character: char| !character.is_ascii_alphabetic())
@@ -48,6 +61,32 @@ fn adds_unique_index(statement: &StatementText) -> bool {
         ALTER => words.any(|word| matches!(word, UNIQUE | PRIMARY)),
         _ => false,
     }
+}
+
+fn drops_new_view(statements: &[StatementText]) -> bool {
+    use Keyword::{AS, CREATE, DROP, EXISTS, IF, MATERIALIZED, NOT, VIEW};
+    // The words after VIEW include the name of the view.
+    let names = |statement: &StatementText| -> Vec<String> {
+        let words = statement.tokens().filter_map(|token| match token {
+            Token::Word(word) => Some(word),
+            _ => None,
+        });
+        (words.skip_while(|word| word.keyword != VIEW).take_while(|word| word.keyword != AS))
+            .filter(|word| !matches!(word.keyword, VIEW | IF | NOT | EXISTS))
+            .map(|word| word.value.to_lowercase())
+            .collect()
+    };
+    let mut created = Vec::new();
+    for statement in statements {
+        match statement.keyword(0) {
+            CREATE if (1..4).any(|position| statement.keyword(position) == MATERIALIZED) => {
+                created.extend(names(statement));
+            }
+            DROP if names(statement).iter().any(|name| created.contains(name)) => return true,
+            _ => {}
+        }
+    }
+    false
 }
 
 fn controls(statement: &StatementText) -> bool {
