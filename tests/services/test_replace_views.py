@@ -80,8 +80,16 @@ def test_another_way_to_a_log_must_have_its_history(rainstorm):
         query = SUMS.replace("FROM t", f"FROM {source}")
         refusal = api.run(f"ALTER MATERIALIZED VIEW {view} AS {query}").text
         assert "u' from offset 3 instead of 0" in refusal
+    api.sql("CREATE TABLE twin LIKE u")
+    from_twin = api.run(f"ALTER MATERIALIZED VIEW w AS {SUMS.replace('FROM t', 'FROM twin')}")
+    assert "twin' from offset 3 instead of 0" in from_twin.text
+    branches = "SELECT k FROM early UNION ALL SELECT k FROM {}".format
+    api.sql(f"CREATE MATERIALIZED VIEW branches {FRESH} AS {branches('v')}")
+    one_moves = api.run(f"ALTER MATERIALIZED VIEW branches AS {branches('late')}")
+    assert "u' from offset 3 instead of 0" in one_moves.text
+    api.sql("DROP MATERIALIZED VIEW branches")
     assert replaced(api, "v", over_rows) == [[1, 3], [2, 5]]
-    # One of its inputs has the history.
+    # It still reads `early`, and gains another input.
     both = SUMS.replace("FROM t", "FROM (SELECT k, s AS n FROM v UNION ALL SELECT k, n FROM u)")
     assert replaced(api, "w", both) == [[1, 3], [2, 5]]
 

@@ -11,19 +11,27 @@ use rainstorm_core::Result;
 use super::origins::Origins;
 use crate::script::pipelines::Pipelines;
 
-/// Returns the tables below a view, each with the views that read it directly.
+/// A view, and a table that it reads directly.
+#[derive(Clone, Copy)]
+struct Reader<'a> {
+    view: &'a TableDefinition,
+    table: &'a str,
+}
+
+/// Returns the readers of each table below a view. Tables that share a stored log count as one.
 fn readers_below<'a>(
     view: &'a TableDefinition,
     catalog: &'a Catalog,
-) -> BTreeMap<&'a str, Vec<&'a TableDefinition>> {
+) -> BTreeMap<String, Vec<Reader<'a>>> {
     let mut readers = BTreeMap::<_, Vec<_>>::new();
     let mut visited = BTreeSet::new();
     let mut pending = vec![view];
-    while let Some(reader) = pending.pop() {
-        let names = reader.view().into_iter().flat_map(|view| &view.record.relations);
+    while let Some(view) = pending.pop() {
+        let names = view.view().into_iter().flat_map(|view| &view.record.relations);
         for input in names.filter_map(|name| catalog.exact_table(name)) {
             if !input.is_materialized_view() {
-                readers.entry(input.name.as_str()).or_default().push(reader);
+                let log = input.managed().map_or_else(|| input.name.clone(), |it| it.url().into());
+                readers.entry(log).or_default().push(Reader { view, table: &input.name });
             } else if visited.insert(&input.name) {
                 pending.push(input);
             }
@@ -43,35 +51,33 @@ impl Pipelines {
         original: &TableDefinition,
     ) -> Result<Option<String>> {
         let shared = &self.planner.catalog.snapshot().await?.catalog;
+        let is_same = |old: &Reader<'_>, new: &Reader<'_>| {
+            let name = if old.view.name == original.name { &draft.name } else { &old.view.name };
+            new.view.name == *name
+        };
         let mut before = readers_below(original, shared);
-        for (table, readers) in readers_below(draft, catalog) {
-            let is_draft = |view: &TableDefinition| view.name == draft.name;
-            let mut gone = before.remove(table).unwrap_or_default();
-            gone.retain(|old| {
-                let name = if old.name == original.name { &draft.name } else { &old.name };
-                readers.iter().all(|reader| reader.name != *name)
-            });
-            if gone.is_empty() {
-                continue;
-            }
-            let mut later = Vec::new();
-            for reader in readers {
-                later.push(if is_draft(reader) {
-                    own.in_table(table, table)
-                } else {
-                    self.origins_of_input(reader, table, [shared, catalog]).await?
-                });
-            }
-            // A build without origins counts as having read the whole log.
-            if later.iter().any(Origins::is_empty) {
-                continue;
-            }
-            for old in gone {
-                let earlier = self.recorded_origins(old, table).await?.unwrap_or_default();
-                let missed: Option<Vec<_>> = later.iter().map(|it| earlier.missed_by(it)).collect();
-                if let Some(lost) = missed.and_then(|mut all| all.pop()) {
+        for (log, after) in readers_below(draft, catalog) {
+            let before = before.remove(&log).unwrap_or_default();
+            let is_new = |new: &Reader<'_>| !before.iter().any(|old| is_same(old, new));
+            for old in before.iter().filter(|old| !after.iter().any(|new| is_same(old, new))) {
+                let earlier = self.recorded_origins(old.view, old.table).await?.unwrap_or_default();
+                let mut missed = Vec::new();
+                for new in &after {
+                    let later = if new.view.name == draft.name {
+                        own.in_table(new.table, new.table)
+                    } else {
+                        self.origins_of_input(new.view, new.table, [shared, catalog]).await?
+                    };
+                    // A build without origins counts as having read the whole log.
+                    let lost = earlier.in_table(new.table, old.table).missed_by(&later);
+                    missed.extend(lost.filter(|_| !later.is_empty()).map(|lost| (new, lost)));
+                }
+                // A new reader may take the place of the old one. Otherwise any remaining reader may.
+                let is_lost = missed.len() == after.len() || missed.iter().any(|it| is_new(it.0));
+                if let Some((_, lost)) = missed.pop().filter(|_| is_lost) {
                     return Ok(Some(format!(
-                        "it would no longer read table '{table}' through the same views, and {lost}"
+                        "it would no longer read table '{}' through the same views, and {lost}",
+                        old.table
                     )));
                 }
             }
