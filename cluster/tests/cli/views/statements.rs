@@ -125,5 +125,8 @@ async fn a_script_can_read_a_view_that_it_creates_and_drops() {
         CREATE MATERIALIZED VIEW IF NOT EXISTS total AS SELECT SUM(n) AS n FROM t;
         SELECT n FROM total; DROP MATERIALIZED VIEW IF EXISTS TOTAL";
     assert_eq!(cluster.sql(script).await, ["3"]);
+    let script = "CREATE MATERIALIZED VIEW most AS SELECT MAX(n) AS n FROM t;
+        SELECT n FROM most; DROP TABLE t CASCADE";
+    assert_eq!(cluster.sql(script).await, ["2"]);
     assert_eq!(cluster.sql("SELECT COUNT(*) FROM rainstorm.materialized_views").await, ["0"]);
 }

@@ -192,7 +192,7 @@ impl Scripts {
         let name = resumed.as_ref().map(|resumed| &*resumed.name);
         let planned = self.plan(&mut request, name, &mut current, events).await;
         let planned = planned.inspect_err(|_| current.fail())?;
-        if transaction::migration::lacks_transaction(&planned) {
+        if split::is_needed(&request, &planned, &current) {
             return self.run_in_transaction(request, events).boxed().await;
         }
         writes.may_replan =

@@ -72,7 +72,7 @@ impl Scripts {
                     continue;
                 }
             }
-            if migration::lacks_transaction(&planned) {
+            if super::split::is_needed(request, &planned, transaction) {
                 return Ok(planned);
             }
             if let Some(wait) = self.sessions.removal_wait(request, &planned, transaction) {

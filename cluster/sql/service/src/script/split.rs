@@ -3,27 +3,41 @@
 //! Any other script is planned as a whole. Here the definitions that a statement sees depend on whether the
 //! earlier ones have been rolled back. A script that adds a unique index is split too, because that index
 //! is checked against the rows of the earlier statements. So is one that drops a materialized view which it
-//! creates, because a view is built only while the catalog has it.
+//! builds, because a view is built only while the catalog has it.
 
 use std::sync::Arc;
 
 use rainstorm_planner::prepared::StatementText;
+use rainstorm_planner::steps::{Step, ViewAction};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_timeline::Timestamp;
 use sqlparser::keywords::Keyword;
-use sqlparser::tokenizer::Token;
 
 use super::Scripts;
+use super::transaction::Current;
+use super::transaction::migration::lacks_transaction;
 use crate::events::{Events, Stop};
+use crate::planning::Planned;
 
 /// Returns the statements of such a script.
 pub(super) fn parts(request: &ExecuteRequest) -> Option<Vec<StatementText>> {
     may_control(&request.text).then_some(())?;
     let statements = statements(request)?;
     (statements.iter().any(controls) && statements.iter().any(StatementText::defines)
-        || statements.iter().any(adds_unique_index)
-        || drops_new_view(&statements))
+        || statements.iter().any(adds_unique_index))
     .then_some(statements)
+}
+
+/// Returns whether a plan cannot run as it is, because it lacks a transaction or drops a view that it builds.
+pub(super) fn is_needed(request: &ExecuteRequest, planned: &Planned, current: &Current) -> bool {
+    let builds_dropped_view = |step: &Step| {
+        matches!(step, Step::View(step) if matches!(step.action, ViewAction::Build(_))
+            && planned.catalog().view_with_id(&step.id).is_none())
+    };
+    lacks_transaction(planned)
+        || planned.steps.iter().any(builds_dropped_view)
+            && current.get().is_none()
+            && statements(request).is_some()
 }
 
 /// Returns the statements of a session's script, if it has several.
@@ -35,18 +49,8 @@ pub(super) fn statements(request: &ExecuteRequest) -> Option<Vec<StatementText>>
 
 /// Returns whether a text is worth tokenizing.
 fn may_control(text: &str) -> bool {
-    const WORDS: [&str; 10] = [
-        "begin",
-        "start",
-        "commit",
-        "end",
-        "rollback",
-        "abort",
-        "savepoint",
-        "unique",
-        "alter",
-        "drop",
-    ];
+    const WORDS: [&str; 9] =
+        ["begin", "start", "commit", "end", "rollback", "abort", "savepoint", "unique", "alter"];
     text.trim_end().trim_end_matches(';').contains(';')
         && text
             .split(|character: char| !character.is_ascii_alphabetic())
@@ -61,32 +65,6 @@ fn adds_unique_index(statement: &StatementText) -> bool {
         ALTER => words.any(|word| matches!(word, UNIQUE | PRIMARY)),
         _ => false,
     }
-}
-
-fn drops_new_view(statements: &[StatementText]) -> bool {
-    use Keyword::{AS, CREATE, DROP, EXISTS, IF, MATERIALIZED, NOT, VIEW};
-    // The words after VIEW include the name of the view.
-    let names = |statement: &StatementText| -> Vec<String> {
-        let words = statement.tokens().filter_map(|token| match token {
-            Token::Word(word) => Some(word),
-            _ => None,
-        });
-        (words.skip_while(|word| word.keyword != VIEW).take_while(|word| word.keyword != AS))
-            .filter(|word| !matches!(word.keyword, VIEW | IF | NOT | EXISTS))
-            .map(|word| word.value.to_lowercase())
-            .collect()
-    };
-    let mut created = Vec::new();
-    for statement in statements {
-        match statement.keyword(0) {
-            CREATE if (1..4).any(|position| statement.keyword(position) == MATERIALIZED) => {
-                created.extend(names(statement));
-            }
-            DROP if names(statement).iter().any(|name| created.contains(name)) => return true,
-            _ => {}
-        }
-    }
-    false
 }
 
 fn controls(statement: &StatementText) -> bool {
