@@ -81,8 +81,8 @@ fn check_losses(plan: &Plan, project: &Project) -> Result<()> {
 async fn run(host: &ProjectHost, plan: &Plan, steps: &[Step]) -> Result<()> {
     for (index, Step { object, sql }) in steps.iter().enumerate() {
         if index == 0 || steps[index - 1].object != *object {
-            for job in plan.writers.get(object).into_iter().flatten() {
-                host.report(format!("stopping job {job}")).await?;
+            for job in plan.stopped_jobs.get(object).into_iter().flatten() {
+                host.report(format!("stopping job {job} until an apply has finished")).await?;
                 host.stop_job(job).await?;
             }
             host.report(format!("applying {} {}", object.kind.name(), object.name)).await?;
@@ -130,9 +130,11 @@ async fn start_job(host: &ProjectHost, project: &Project, job: &JobStart) -> Res
     host.report(format!("starting job {}", object.name)).await?;
     if host.has_job(&object.name).await? {
         host.stop_job(&object.name).await?;
-        host.forget_definitions(&object.name).await?;
     }
     let fresh = *is_fresh || standing.fit == JobFit::NoCheckpoint;
+    if !fresh {
+        host.forget_definitions(&object.name).await?;
+    }
     request.variables.insert(WAIT.to_owned(), String::new());
     let request =
         ExecuteRequest { fresh, restore: (!fresh).then_some(Restore { epoch: 0 }), ..request };

@@ -340,7 +340,9 @@ impl<'a> Comparison<'a> {
     fn assume(&mut self, object: &Object, sql: &Sql) -> Result<()> {
         let (after, steps) = sql.plan(&self.actual, self.planner)?;
         let checked = match object.kind {
-            Kind::Table if steps.iter().any(is_migration) => Some(&object.name),
+            Kind::Table if steps.iter().any(is_migration) || !object.is_in(&after) => {
+                Some(&object.name)
+            }
             Kind::Index => index_named(&after, &object.name)
                 .filter(|(table, index)| index.unique.is_some() && !table.is_materialized_view())
                 .map(|(table, _)| &table.name),

@@ -3,7 +3,7 @@
 use rainstorm_catalog::{Catalog, Relation, TableDefinition};
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_sql_service::dialects::DIALECT;
-use rainstorm_sql_service::{JobFit, JobStanding, ProjectHost, SubmittedJob};
+use rainstorm_sql_service::{JobFit, JobStanding, ProjectHost, SubmittedJob, moved_tables};
 
 use super::views::{has_same_columns, is_same_function, is_same_view};
 use super::{Action, Change, Owners, Plan};
@@ -68,17 +68,27 @@ impl Plan {
     }
 
     /// Finds the jobs that must stop for a step. Fails for one that the plan does not start again or drop.
-    pub(super) fn find_writers(&mut self, host: &ProjectHost, project: &Project) -> Result<()> {
+    pub(super) fn find_jobs_to_stop(
+        &mut self,
+        host: &ProjectHost,
+        project: &Project,
+    ) -> Result<()> {
         for (object, table) in &self.checked_tables {
             let Some(stored) = table.managed() else { continue };
-            let mut jobs = host.writers_of(stored.url());
+            let is_rewritten = self.result.exact_table(&table.name).and_then(|new| new.managed());
+            let is_rewritten = is_rewritten.is_some_and(|new| new.url() != stored.url());
+            let (mut jobs, verb) = if is_rewritten {
+                (host.users_of(stored.url()), "uses")
+            } else {
+                (host.writers_of(stored.url()), "writes")
+            };
             jobs.retain(|job| !self.dropped_jobs.contains(job));
             for job in &jobs {
                 let change = self.changes.get_mut(&Object::new(Kind::Job, job));
                 let Some(change) = change.filter(|change| change.action != Action::Unchanged)
                 else {
                     let message =
-                        format!("cannot change {object}: job {job} writes table '{}'", table.name);
+                        format!("cannot change {object}: job {job} {verb} table '{}'", table.name);
                     let problem = match project.declaration(object) {
                         Some(declaration) => declaration.place.problem(message),
                         None => Problems::new(message),
@@ -87,7 +97,7 @@ impl Plan {
                 };
                 change.reasons.push(format!("it is stopped before {object} changes"));
             }
-            self.writers.insert(object.clone(), jobs);
+            self.stopped_jobs.insert(object.clone(), jobs);
         }
         Ok(())
     }
@@ -102,6 +112,8 @@ fn change_of(
         |submitted| differences(submitted, request, &definitions),
     );
     let is_running = submitted.as_ref().is_some_and(|job| job.is_running);
+    let rewritten =
+        submitted.as_ref().and_then(|job| moved_tables(&job.definitions, &definitions).pop());
     let has_finished = submitted.is_some_and(|job| job.has_finished) && !is_running;
     if reasons.is_empty() && (is_running || has_finished) {
         return Change::default();
@@ -116,6 +128,9 @@ fn change_of(
         JobFit::Refused(reason) => {
             let cause = reason.split(". Undo the change").next().unwrap_or_default();
             format!("it cannot continue from its checkpoint: {cause}")
+        }
+        JobFit::Fits if let Some((table, _)) = rewritten => {
+            format!("it cannot continue from its checkpoint, because table '{table}' is rewritten")
         }
         JobFit::Fits if is_resumed => {
             let output = "its output so far stays, and it continues from its checkpoint".to_owned();

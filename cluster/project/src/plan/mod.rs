@@ -102,10 +102,10 @@ pub(crate) struct Plan {
     pub(crate) versions: Vec<NewVersion>,
     pub(crate) after: Vec<Step>,
     pub(crate) jobs: Vec<JobStart>,
-    /// The table whose rows the steps of an object check or convert.
+    /// The table whose rows the steps of an object check, convert or drop.
     checked_tables: BTreeMap<Object, Arc<TableDefinition>>,
-    /// The jobs that write such a table, and must stop before the steps of that object.
-    pub(crate) writers: BTreeMap<Object, Vec<String>>,
+    /// The jobs that use such a table, and must stop before the steps of that object.
+    pub(crate) stopped_jobs: BTreeMap<Object, Vec<String>>,
     /// The catalog before the switch.
     pub(crate) base: Catalog,
     /// The definitions that the new versions use.
@@ -130,7 +130,7 @@ impl Plan {
         let mut plan = host.plan(compare).await??;
         plan.preview_versions(host, project, &initial).await?;
         plan.compare_jobs(host, project, owners).await?;
-        plan.find_writers(host, project)?;
+        plan.find_jobs_to_stop(host, project)?;
         for (object, change) in &mut plan.changes {
             if change.action == Action::Unchanged
                 && plan.objects.contains(object)

@@ -106,7 +106,7 @@ pub use self::script::pipelines::report::PipelineReport;
 #[doc(hidden)]
 pub use self::script::project::{
     Answer, JobFit, JobStanding, NewVersion, Preview, ProjectHost, ProjectRecord, SubmittedJob,
-    is_migration,
+    is_migration, moved_tables,
 };
 #[doc(hidden)]
 pub use self::script::sources::{health::SourceHealth, remote_log::BusyLogRows};

@@ -123,6 +123,9 @@ async fn a_job_is_stopped_before_the_rows_of_its_target_are_checked() {
     std::fs::write(cluster.path("other.sql"), other).unwrap();
     cluster.output(&["submit", "other.sql", "--name", "other"]).await;
     refuses(&cluster, &["plan", "p"], "job other writes table 'a'").await;
+    let without = first.replace("CREATE TABLE a (n INT);", "").replace("INTO a", "INTO b");
+    write_project(&cluster, "p", &[("a.sql", &without)]);
+    refuses(&cluster, &["plan", "p"], "job other writes table 'a'").await;
     cluster.sql("STOP JOB 'other'").await;
     change(&cluster, &wider, &[], &[("a", "altered"), ("j", "state-kept"), ("t", "altered")]).await;
     cluster.sql("INSERT INTO t VALUES (5000000000)").await;
@@ -133,6 +136,38 @@ async fn a_job_is_stopped_before_the_rows_of_its_target_are_checked() {
         .await;
     has_rows("b", "2").await;
     assert_eq!(cluster.sql("SELECT n FROM a ORDER BY n").await, ["1", "5000000000"]);
+}
+
+#[tokio::test]
+async fn no_job_continues_in_the_former_directory_of_a_rewritten_table() {
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    let job = "SET 'execution.checkpointing.interval' = '100 ms'; SET 'pipeline.name' = 'j';
+        INSERT INTO a SELECT CAST(n AS INT) FROM t /*+ OPTIONS('source.monitor-interval' = '50 ms') */;";
+    let project = |input: &str, target: &str| {
+        format!("CREATE TABLE t (n {input}); CREATE TABLE a (n {target}); {job}")
+    };
+    let has_rows = async |count: &str| {
+        let look = async || (cluster.sql("SELECT COUNT(*) FROM a").await == [count]).then_some(());
+        eventually("the job has written", look).await;
+    };
+    let created = [("a", "created"), ("j", "created"), ("t", "created")];
+    change(&cluster, &project("INT", "INT"), &[], &created).await;
+    cluster.sql("INSERT INTO t VALUES (1)").await;
+    has_rows("1").await;
+    for (table, target, count) in [("t", "INT", "2"), ("a", "DOUBLE", "3")] {
+        let text = project("DOUBLE", target);
+        write_project(&cluster, "p", &[("a.sql", &text)]);
+        refuses(&cluster, &["apply", "p", "--allow-loss", table], "--allow-loss j").await;
+        let mut expected = [("j", "rebuilt"), (table, "altered")];
+        expected.sort_unstable();
+        change(&cluster, &text, &["--allow-loss", table, "--allow-loss", "j"], &expected).await;
+        has_rows(count).await;
+    }
+
+    cluster.sql("STOP JOB 'j'").await;
+    cluster.sql("ALTER TABLE a ALTER COLUMN n TYPE INT USING CAST(n AS INT)").await;
+    std::fs::write(cluster.path("j.sql"), job).unwrap();
+    refuses(&cluster, &["submit", "j.sql", "--restore"], "table 'a' has been rewritten").await;
 }
 
 #[tokio::test]

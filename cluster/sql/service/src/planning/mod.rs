@@ -3,7 +3,7 @@
 mod definitions;
 mod planned;
 mod replanning;
-mod restored;
+pub(crate) mod restored;
 mod settings;
 mod shapes;
 mod transactions;

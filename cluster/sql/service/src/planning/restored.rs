@@ -7,10 +7,11 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use crate::session::uncommitted::changed_tables;
+use futures::StreamExt as _;
 use object_store::ObjectStore;
+use object_store::path::Path;
 use rainstorm_base::format::Format;
-use rainstorm_catalog::{Catalog, Column};
+use rainstorm_catalog::{Catalog, Column, TableDefinition};
 use rainstorm_core::Error;
 use rainstorm_core::connector::options::WatermarkOptions;
 use rainstorm_core::graph::JobGraph;
@@ -27,6 +28,7 @@ use rainstorm_proto::client::ExecuteRequest;
 
 use super::{Planned, ScriptPlanner, script_of};
 use crate::events::Stop;
+use crate::session::uncommitted::changed_tables;
 use crate::{job_names, users};
 
 const SEMANTICS: Format = Format::new("SQL semantics", SemanticsVersion::CURRENT.0);
@@ -61,6 +63,21 @@ fn changes_columns_in_place(before: &Catalog, after: &Catalog) -> bool {
         !new.attributes.stored.is_empty()
             || old.is_some_and(|old| old.managed().is_some() && old.columns.iter().any(is_widened))
     })
+}
+
+/// Returns the name and the former URL of each ordinary table that has another directory now.
+pub fn moved_tables(before: &Catalog, now: &Catalog) -> Vec<(String, String)> {
+    let url = |table: &TableDefinition| {
+        let is_ordinary = !table.is_materialized_view()
+            && table.generation().is_none()
+            && table.errors_of().is_none();
+        table.managed().filter(|it| is_ordinary && !it.is_log).map(|it| it.url().to_owned())
+    };
+    let moved = before.tables().filter_map(|table| {
+        let former = url(table)?;
+        (url(now.exact_table(&table.name)?)? != former).then(|| (table.name.clone(), former))
+    });
+    moved.collect()
 }
 
 impl ScriptPlanner {
@@ -227,6 +244,9 @@ impl ScriptPlanner {
         let record = records.read(&name).await?;
         user.map_or(Ok(()), |user| users::check_owner(&user, &name, &record))?;
         let definitions = record.definitions().clone();
+        if resumed.is_none() {
+            Box::pin(self.check_not_rewritten(&name, &definitions)).await?;
+        }
         let settings = record.last_run.unwrap_or_default().settings;
         // A checkpoint with an older version than another is left from an abandoned run.
         let mut recorded = records.manifests(&name, restore, &self.writer).await?;
@@ -244,6 +264,28 @@ impl ScriptPlanner {
             all
         });
         Ok(Started { settings, version: known(version, &name)?, definitions, choices })
+    }
+
+    /// Refuses to restore a job that would read or write the deleted directory of a rewritten table.
+    async fn check_not_rewritten(&self, job: &str, kept: &Definitions) -> Result<(), Error> {
+        if kept.catalog.is_empty() {
+            return Ok(());
+        }
+        // A job needs no shared catalog for its restore.
+        let Ok(shared) = self.catalog.snapshot().await else { return Ok(()) };
+        let kept = self.catalog.parse(kept.catalog.clone()).await?;
+        for (table, url) in moved_tables(&kept, &shared.catalog) {
+            let directory = Path::from(url.trim_start_matches("sdfs:///"));
+            let mut files = self.files.list(Some(&directory));
+            if shared.catalog.user_of(&url).is_none() && files.next().await.is_none() {
+                let reason = format!(
+                    "table '{table}' has been rewritten or replaced since it was started; start \
+                     from the beginning with --fresh"
+                );
+                return Err(Error::Restore { what: format!("job {job}"), reason });
+            }
+        }
+        Ok(())
     }
 
     /// Returns the name of a request's job. The script itself may give it, and may be valid only

@@ -12,6 +12,7 @@ use super::{ProjectHost, failure};
 use crate::events::{Stop, failed_with};
 use crate::script::admission::submission_refusal;
 use crate::script::stop::NotStopped;
+use crate::table_paths::uses_directory;
 
 /// The script that was last submitted under a name.
 #[derive(Debug)]
@@ -125,6 +126,16 @@ impl ProjectHost {
     /// Returns the names of the running jobs that write the stored table with this URL.
     pub fn writers_of(&self, url: &str) -> Vec<String> {
         self.scripts.running_writers(url).iter().map(|job| job.script.clone()).collect()
+    }
+
+    /// Returns the names of the running jobs that read or write that table, apart from those of views.
+    pub fn users_of(&self, url: &str) -> Vec<String> {
+        let mut jobs = self.scripts.jobs.unfinished().0;
+        jobs.retain(|job| {
+            !self.scripts.pipelines.views.has_job(&job.script)
+                && job.graph().is_some_and(|graph| uses_directory(&graph, url))
+        });
+        jobs.iter().map(|job| job.script.clone()).collect()
     }
 
     /// Stops a job, unless it has stopped.

@@ -31,6 +31,7 @@ pub use super::transaction::migration::is_migration;
 pub use super::views::switch::{NewVersion, Preview};
 use crate::directory_records::{self, Record};
 use crate::events::{Events, Stop, cancelled, failed_with, send};
+pub use crate::planning::restored::moved_tables;
 
 /// The objects of a project, each as its kind and its name.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
