@@ -1,6 +1,8 @@
 //! Sources that monitor a directory for new files.
 
 use std::path::Path;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use rainstorm_proto::client::{ExecuteRequest, Progress, Restore};
 
@@ -78,7 +80,12 @@ async fn a_log_is_read_once_while_it_grows_and_rotates_over_restarts() {
         log.display()
     );
     let (stop, stopped) = std::sync::mpsc::channel::<()>();
-    let writer = std::thread::spawn(move || write_log(&log, &stopped));
+    // A job does not read what was rotated before it first saw the log.
+    let may_rotate = Arc::new(AtomicBool::new(false));
+    let writer = std::thread::spawn({
+        let may_rotate = Arc::clone(&may_rotate);
+        move || write_log(&log, &may_rotate, &stopped)
+    });
     let mut restore = None;
     for run in 0..6 {
         let parallelism = (run % 3 + 1).to_string();
@@ -91,6 +98,7 @@ async fn a_log_is_read_once_while_it_grows_and_rotates_over_restarts() {
         let answer = testbed.run_until(with(request, &settings), until).await;
         assert!(answer.failed.is_none(), "{answer:?}");
         testbed.wait_for(&answer.jobs[0], &["cancelled"]).await;
+        may_rotate.store(true, Ordering::Relaxed);
         restore = Some(Restore { epoch: 0 });
     }
     drop(stop);
@@ -107,7 +115,7 @@ async fn a_log_is_read_once_while_it_grows_and_rotates_over_restarts() {
 
 /// Writes numbers into a log until it is told to stop, in pieces that end anywhere, and renames it
 /// now and then. Returns how many there are.
-fn write_log(log: &Path, stopped: &std::sync::mpsc::Receiver<()>) -> i64 {
+fn write_log(log: &Path, may_rotate: &AtomicBool, stopped: &std::sync::mpsc::Receiver<()>) -> i64 {
     use std::io::Write;
     let (mut file, mut written, mut rotated) = (None, 0, 0);
     let pause = std::time::Duration::from_millis(1);
@@ -119,7 +127,7 @@ fn write_log(log: &Path, stopped: &std::sync::mpsc::Receiver<()>) -> i64 {
             out.write_all(b"{\"n\": ").expect("write");
             out.write_all(format!("{written}}}\n").as_bytes()).expect("write");
         }
-        if written % 2000 == 0 {
+        if written % 2000 == 0 && may_rotate.load(Ordering::Relaxed) {
             rotated += 1;
             let name = format!("app.log.{rotated}");
             std::fs::rename(log, log.with_file_name(name)).expect("rename");

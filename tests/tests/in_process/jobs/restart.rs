@@ -349,7 +349,7 @@ async fn one_file_is_read_by_all_and_resumes_at_another_parallelism() {
 async fn another_job_starts_from_a_savepoint() {
     let testbed = Testbed::start().await;
     let settings = [("execution.checkpointing.interval", "1 h")];
-    let first = ExecuteRequest { job_name: "first".into(), ..script(&numbers(3000, 2000)) };
+    let first = ExecuteRequest { job_name: "first".into(), ..script(&numbers(3000, 50)) };
     let mut client = testbed.client();
     let saved = rainstorm_base::spawn(async move {
         let path = loop {
@@ -420,7 +420,7 @@ async fn goes_back_to_own_savepoint(steps_before: &str, job: &str) {
         }
     };
     let twice = async { (save().await, save().await) };
-    let (first, (from, later)) = tokio::join!(testbed.run(own(1000)), twice);
+    let (first, (from, later)) = tokio::join!(testbed.run(own(300)), twice);
     assert!(first.finished, "{first:?}");
     let union =
         text(1_000_000).replace("FROM numbers;", "FROM numbers UNION ALL SELECT n FROM numbers;");
