@@ -112,8 +112,10 @@ fn change_of(
         |submitted| differences(submitted, request, &definitions),
     );
     let is_running = submitted.as_ref().is_some_and(|job| job.is_running);
-    let rewritten =
-        submitted.as_ref().and_then(|job| moved_tables(&job.definitions, &definitions).pop());
+    let rewritten = submitted
+        .iter()
+        .flat_map(|job| moved_tables(&job.definitions, &definitions))
+        .find(|(name, _)| definitions.exact_table(name).is_some());
     let has_finished = submitted.is_some_and(|job| job.has_finished) && !is_running;
     if reasons.is_empty() && (is_running || has_finished) {
         return Change::default();

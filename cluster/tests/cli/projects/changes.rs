@@ -168,6 +168,8 @@ async fn no_job_continues_in_the_former_directory_of_a_rewritten_table() {
     cluster.sql("ALTER TABLE a ALTER COLUMN n TYPE INT USING CAST(n AS INT)").await;
     std::fs::write(cluster.path("j.sql"), job).unwrap();
     refuses(&cluster, &["submit", "j.sql", "--restore"], "table 'a' has been rewritten").await;
+    cluster.sql("ALTER TABLE a RENAME TO b").await;
+    refuses(&cluster, &["submit", "j.sql", "--restore"], "table 'a' has been rewritten").await;
 }
 
 #[tokio::test]

@@ -65,17 +65,14 @@ fn changes_columns_in_place(before: &Catalog, after: &Catalog) -> bool {
     })
 }
 
-/// Returns the name and the former URL of each ordinary table that has another directory now.
+/// Returns the name and the URL of each ordinary table whose directory no table has any longer.
 pub fn moved_tables(before: &Catalog, now: &Catalog) -> Vec<(String, String)> {
-    let url = |table: &TableDefinition| {
-        let is_ordinary = !table.is_materialized_view()
-            && table.generation().is_none()
-            && table.errors_of().is_none();
-        table.managed().filter(|it| is_ordinary && !it.is_log).map(|it| it.url().to_owned())
+    let is_ordinary = |table: &TableDefinition| {
+        !table.is_materialized_view() && table.generation().is_none() && table.errors_of().is_none()
     };
-    let moved = before.tables().filter_map(|table| {
-        let former = url(table)?;
-        (url(now.exact_table(&table.name)?)? != former).then(|| (table.name.clone(), former))
+    let moved = before.tables().filter(|table| is_ordinary(table)).filter_map(|table| {
+        let stored = table.managed().filter(|stored| !stored.is_log)?;
+        now.user_of(stored.url()).is_none().then(|| (table.name.clone(), stored.url().to_owned()))
     });
     moved.collect()
 }
@@ -266,7 +263,7 @@ impl ScriptPlanner {
         Ok(Started { settings, version: known(version, &name)?, definitions, choices })
     }
 
-    /// Refuses to restore a job that would read or write the deleted directory of a rewritten table.
+    /// Refuses to restore a job that would read or write the deleted directory of a table.
     async fn check_not_rewritten(&self, job: &str, kept: &Definitions) -> Result<(), Error> {
         if kept.catalog.is_empty() {
             return Ok(());
@@ -277,9 +274,9 @@ impl ScriptPlanner {
         for (table, url) in moved_tables(&kept, &shared.catalog) {
             let directory = Path::from(url.trim_start_matches("sdfs:///"));
             let mut files = self.files.list(Some(&directory));
-            if shared.catalog.user_of(&url).is_none() && files.next().await.is_none() {
+            if files.next().await.is_none() {
                 let reason = format!(
-                    "table '{table}' has been rewritten or replaced since it was started; start \
+                    "table '{table}' has been rewritten or deleted since it was started; start \
                      from the beginning with --fresh"
                 );
                 return Err(Error::Restore { what: format!("job {job}"), reason });
