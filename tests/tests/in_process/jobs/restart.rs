@@ -345,18 +345,23 @@ async fn one_file_is_read_by_all_and_resumes_at_another_parallelism() {
     testbed.stop().await;
 }
 
+/// A script that takes long to plan is listed under its name, as a query, before its job exists.
+fn has_no_job_yet(refusal: &str) -> bool {
+    refusal.contains("no job") || refusal.contains("is a query and keeps no checkpoints")
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn another_job_starts_from_a_savepoint() {
     let testbed = Testbed::start().await;
     let settings = [("execution.checkpointing.interval", "1 h")];
-    let first = ExecuteRequest { job_name: "first".into(), ..script(&numbers(3000, 50)) };
+    let first = ExecuteRequest { job_name: "first".into(), ..script(&numbers(3000, 2000)) };
     let mut client = testbed.client();
     let saved = rainstorm_base::spawn(async move {
         let path = loop {
             let request = SavepointRequest { job_id: "first".into() };
             match client.savepoint(request).await {
                 Ok(reply) => break reply.into_inner().path,
-                Err(status) => assert!(status.message().contains("no job"), "{status}"),
+                Err(status) => assert!(has_no_job_yet(status.message()), "{status}"),
             }
             tokio::task::yield_now().await;
         };
@@ -416,11 +421,11 @@ async fn goes_back_to_own_savepoint(steps_before: &str, job: &str) {
         let request = SavepointRequest { job_id: job.into() };
         match testbed.client().savepoint(request).await {
             Ok(reply) => break reply.into_inner().path,
-            Err(status) => assert!(status.message().contains("no job"), "{status}"),
+            Err(status) => assert!(has_no_job_yet(status.message()), "{status}"),
         }
     };
     let twice = async { (save().await, save().await) };
-    let (first, (from, later)) = tokio::join!(testbed.run(own(300)), twice);
+    let (first, (from, later)) = tokio::join!(testbed.run(own(1000)), twice);
     assert!(first.finished, "{first:?}");
     let union =
         text(1_000_000).replace("FROM numbers;", "FROM numbers UNION ALL SELECT n FROM numbers;");
