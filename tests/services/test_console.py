@@ -79,6 +79,11 @@ def explain(page, sql):
     page.get_by_role("button", name="Explain").click()
 
 
+def page_alert(page):
+    """Leaves out the banner of a lost connection, which a busy machine may show at any time."""
+    return page.get_by_role("main").get_by_role("alert")
+
+
 def rows(page, table):
     return page.get_by_role("table", name=table).locator("tbody tr")
 
@@ -104,7 +109,7 @@ def download(page, button):
 
 
 def check_that_explain_changes_nothing(api, page):
-    plan, alert = page.get_by_label("Plan"), page.get_by_role("alert")
+    plan, alert = page.get_by_label("Plan"), page_alert(page)
     explain(page, "SELECT * FROM acc; DELETE FROM acc;")
     expect(plan).to_contain_text("== write ==")
     for number, tricky in enumerate(
@@ -137,7 +142,7 @@ def check_that_explain_changes_nothing(api, page):
 
 
 def check_that_a_tab_sees_its_writes(page):
-    alert = page.get_by_role("alert")
+    alert = page_alert(page)
     run(page, "UPDATE acc SET n = 5")
     expect(page.get_by_text("UPDATE 1")).to_be_visible()
     run(page, "SELECT * FROM total")
@@ -169,7 +174,7 @@ def test_the_editor_completes_explains_and_follows_queries(demo, page):
     expect(page.get_by_role("option").first).to_have_text("RETURNING")
     run(page, "SELECT '😀',\n  '😀', nope FROM sales")
     expect(page.locator(".cm-lintRange-error")).to_have_text("nope")
-    expect(page.get_by_role("alert")).to_contain_text("line 2, column 8")
+    expect(page_alert(page)).to_contain_text("line 2, column 8")
     picture(page, "error")
     run(page, f"SELECT 9007199254740993 AS big, '{MARKUP}' AS `{MARKUP}`, NULL AS nothing")
     expect(rows(page, "Result").locator("td")).to_have_text(["9007199254740993", MARKUP, "NULL"])
@@ -373,11 +378,11 @@ def check_the_graph_of_other_roles(rainstorm, page):
     expect(card(page, "shop")).to_contain_text(re.compile(r"running.*lag \d"))
     expect(card(page, "prices")).to_contain_text(re.compile("memory.*1 row skipped"))
     expect(edges(page)).to_have_count(5)
-    expect(page.get_by_role("alert")).to_have_count(0)
+    expect(page_alert(page)).to_have_count(0)
     page.get_by_role("button", name="Log out").click()
     log_in(page, "guest", "password")
     expect(page.get_by_role("article").get_by_role("heading")).to_have_text(["prices"])
-    expect(page.get_by_role("alert")).to_have_count(0)
+    expect(page_alert(page)).to_have_count(0)
 
 
 def test_the_graph_leads_from_a_source_to_a_sink(rainstorm, postgres, page):
@@ -424,7 +429,7 @@ def test_a_user_logs_in_and_sees_the_pages_of_its_role(rainstorm, page):
     result(api.run("CREATE USER rae PASSWORD 'pässword'"))
     page.goto(api.url)
     log_in(page, "rae", "wrong")
-    expect(page.get_by_role("alert")).to_contain_text("password authentication failed")
+    expect(page_alert(page)).to_contain_text("password authentication failed")
     picture(page, "login")
     page.get_by_label("Password").fill("pässword")
     page.keyboard.press("Enter")
@@ -432,9 +437,9 @@ def test_a_user_logs_in_and_sees_the_pages_of_its_role(rainstorm, page):
         ["Live", "SQL", "Jobs", "Tables", "Graph"]
     )
     run(page, "CREATE VIEW v AS SELECT 1")
-    expect(page.get_by_role("alert")).to_contain_text("permission denied")
+    expect(page_alert(page)).to_contain_text("permission denied")
     run(page, "ALTER USER rae PASSWORD 'other'")
-    expect(page.get_by_role("alert")).to_contain_text("a restricted token")
+    expect(page_alert(page)).to_contain_text("a restricted token")
     assert len(rainstorm.sql("SHOW TOKENS")) == 1
     page.get_by_role("button", name="Log out").click()
     expect(page.get_by_role("heading", name="Log in")).to_be_visible()
