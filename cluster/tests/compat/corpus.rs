@@ -7,6 +7,7 @@ use rainstorm_testing::{Cluster, retry};
 use serde::Deserialize;
 use serde_json::Value;
 use tokio::process::Command;
+use tokio::sync::Semaphore;
 
 use crate::commands::{attempt, jobs, program, start};
 use crate::recorded;
@@ -31,6 +32,11 @@ struct Item {
 
 /// The key of an item whose secrets are encrypted.
 const SECRETS_KEY: &str = "input/secrets.key";
+
+/// An item with this many final checks has about as many jobs, which keep a core busy.
+const CHECKS_OF_A_LARGE_ITEM: usize = 8;
+/// Jobs take checkpoints while their test waits, so more large items at once take more time in total.
+static LARGE_ITEMS: Semaphore = Semaphore::const_new(2);
 
 /// A command and its sorted output.
 #[derive(Deserialize)]
@@ -119,6 +125,8 @@ async fn open(name: &str, item: &Item) -> Cluster {
 async fn resume(name: &str) {
     let text = fs::read_to_string(recorded(&format!("{name}.json"))).unwrap();
     let item: Item = serde_json::from_str(&text).unwrap();
+    let is_large = item.r#final.len() >= CHECKS_OF_A_LARGE_ITEM;
+    let _turn = LARGE_ITEMS.acquire_many(is_large.into()).await.unwrap();
     let cluster = open(name, &item).await;
     wait_for(&item.stored, &cluster).await;
     for command in &item.commands {
