@@ -1,6 +1,7 @@
 """Fixtures. Tests run in several processes, which share one broker and one S3 server."""
 
 import os
+import random
 from contextlib import closing
 from pathlib import Path
 
@@ -10,13 +11,14 @@ from iceberg_catalog import Catalog, Table
 from mysql import mysql_server
 from postgres import postgres_server, stopped_postgres
 from program import Rainstorm
-from schedule import SEED
+from schedule import IS_LONG, SEED
 from seaweedfs import SeaweedFs, isolated
 from shared_cluster import SharedCluster
 from sharing import SharedServers
 
-# A test mostly waits for checkpoints, timeouts and restarts.
-TESTS_PER_CORE = 3
+# A test often waits for checkpoints, timeouts and restarts. But its cluster takes CPU time
+# meanwhile, so more tests at once overload a slow machine.
+TESTS_PER_CORE = 2
 
 
 def pytest_xdist_auto_num_workers():
@@ -25,11 +27,27 @@ def pytest_xdist_auto_num_workers():
 
 def pytest_terminal_summary(terminalreporter, exitstatus):
     if exitstatus == pytest.ExitCode.TESTS_FAILED:
-        terminalreporter.line(f"SEED={SEED} repeats the faults and the random inputs of this run")
+        terminalreporter.line(f"SEED={SEED} repeats this run's faults, variants and random inputs")
+
+
+def skip_other_variants(items):
+    """Keeps the variant of each case that SEED selects."""
+    cases = {}
+    for item in items:
+        if item.get_closest_marker("variants"):
+            cases.setdefault(item.function, []).append(item)
+    skip = pytest.mark.skip(reason="SEED selects another variant; RAINSTORM_LONG_TESTS=1 runs all")
+    for function, variants in cases.items():
+        # The name keeps the choice the same if only some tests are selected.
+        variants.pop(random.Random(f"{SEED} {function.__name__}").randrange(len(variants)))
+        for item in variants:
+            item.add_marker(skip)
 
 
 @pytest.hookimpl(tryfirst=True)
 def pytest_collection_modifyitems(items):
+    if not IS_LONG:
+        skip_other_variants(items)
     for item in items:
         if "postgres" in item.fixturenames:
             item.add_marker("postgres")

@@ -9,6 +9,7 @@ from collections.abc import Sequence
 
 # `tests/services/run` sets it, so that all processes of a run have the same seed.
 SEED = int(os.environ.get("SEED", random.randrange(1 << 32)))
+IS_LONG = os.environ.get("RAINSTORM_LONG_TESTS", "0") != "0"
 
 
 def fault_count(variable: str) -> int | None:

@@ -42,6 +42,7 @@ def ids(rainstorm, script):
     return [row["id"] for row in rainstorm.sql(script)]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("options", ["", f", 'azure.sas-token' = '?{sas()}'"], ids=["key", "sas"])
 def test_a_table_is_written_overwritten_and_compacted(rainstorm, azure, options):
     name = azure.container()

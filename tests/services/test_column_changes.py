@@ -103,6 +103,7 @@ class Model:
         wait_until("the view has the rows", has_rows)
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("key", ["PRIMARY KEY", ""])
 def test_random_migrations_keep_every_value(rainstorm, key):
     rainstorm.environment["RAINSTORM_PG_DIALECT"] = "postgres"
@@ -143,6 +144,7 @@ def test_a_change_in_place_writes_no_file_and_keeps_the_history(rainstorm):
     assert sql("FETCH 1 changes").fetchone()[2:] == (3, 9)
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize(
     "definition",
     ["id INT PRIMARY KEY, {})", "id INT, {})", "id INT, {}) PARTITIONED BY (id)"],
@@ -229,6 +231,7 @@ def test_a_rewrite_and_a_truncation_may_exceed_the_size_of_a_transaction(rainsto
         assert sql("SELECT count(*) FROM t").fetchone() == (count,)
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("view", ["", "CREATE MATERIALIZED VIEW v AS SELECT count(*) FROM jobs;"])
 def test_an_added_key_locks_single_rows(rainstorm, view):
     rainstorm.environment["RAINSTORM_PG_DIALECT"] = "postgres"

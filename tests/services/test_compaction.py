@@ -62,6 +62,7 @@ def test_a_savepoint_is_restored_from_within_a_compacted_file(
     assert counts(rainstorm, "t", options) == {"n": ROWS, "ids": ROWS}
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("options", FORMATS)
 def test_a_stopped_follower_resumes_within_a_compacted_file(
     rainstorm: Rainstorm, options: str

@@ -3,7 +3,6 @@
 The quick form has few events, and leaves out the statements that take seconds.
 """
 
-import os
 import re
 import select
 import threading
@@ -13,10 +12,10 @@ from pathlib import Path
 import psycopg
 import pytest
 from database import Database
+from schedule import IS_LONG
 
 pytestmark = pytest.mark.long
 
-IS_LONG = os.environ.get("RAINSTORM_LONG_TESTS", "0") != "0"
 LIMIT_MB = 256
 DOCUMENTS, DOCUMENT_BYTES = 2048 if IS_LONG else 1536, 400_000
 EVENTS = 2_000_000 if IS_LONG else 20_000

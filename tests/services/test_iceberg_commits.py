@@ -19,6 +19,7 @@ def exists(s3, location):
     return b"<Key>" in s3.request("GET", bucket, query=f"list-type=2&prefix={quote(key, safe='')}")
 
 
+@pytest.mark.variants
 @BOTH_FORMATS
 def test_maintenance_keeps_rows_lineage_tags_and_branches(lake, rainstorm, s3, version):
     writer, kept = Writer(rainstorm, lake), {}
@@ -65,6 +66,7 @@ def test_only_our_own_tables_are_compacted_by_default(lake, rainstorm, creator):
     assert len({row[2] for row in lake.rows(lineage=True)} - {None}) == 12
 
 
+@pytest.mark.variants
 @BOTH_FORMATS
 def test_upserts_continue_after_java_compacts_and_expires(lake, rainstorm, version):
     interruptions = []

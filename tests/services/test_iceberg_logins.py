@@ -58,6 +58,7 @@ def test_a_token_and_headers_are_sent(lake, rainstorm):
         check_login(rainstorm, lake, options, "token")
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("path", [None, "/realm/token"])
 def test_oauth2_tokens_are_renewed_when_they_expire_or_are_revoked(lake, rainstorm, path):
     tokens = Tokens()
@@ -126,6 +127,7 @@ def test_botocore_computes_the_same_signatures(lake, rainstorm):
         check_login(rainstorm, lake, options, "rest.secret-access-key")
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("field", ["config", "storage-credentials"])
 def test_vended_credentials_are_renewed(lake, rainstorm, s3, field):
     tokens = Tokens()

@@ -45,6 +45,7 @@ class Follower:
         assert Counter(self.sql("SELECT id, v FROM scanned")) == self.history[snapshot]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("version", [2, 3])
 def test_a_view_follows_java(lake, rainstorm, version):
     lake.create(COLUMNS, version, id="bucket[2]").java("append", rows=[(n, 0) for n in range(20)])

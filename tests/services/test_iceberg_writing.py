@@ -49,6 +49,7 @@ def files_of(table):
     return [task.file for task in table.pyiceberg().scan().plan_files()]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("version", [2, 3])
 @pytest.mark.parametrize("creator", ["rainstorm", "java"])
 def test_every_type_is_appended_and_upserted(lake, original, rainstorm, creator, version):
@@ -133,6 +134,7 @@ def test_small_integers_nanoseconds_and_nan_are_written(lake, rainstorm):
     assert (found["id"], found["ns"].isoformat()) == (1, moment)
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("version", [2, 3])
 def test_an_upsert_moves_rows_that_java_wrote_and_adds_a_column(lake, rainstorm, version):
     lake.create({"id!": "long", "region": "string"}, version, region="identity")
@@ -164,6 +166,7 @@ def test_a_table_of_pyiceberg_takes_only_values_that_fit(lake, rainstorm):
     assert lake.rows() == lake.python_rows() == [(1, token, b"AB")]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("version", [2, 3])
 def test_others_read_a_table_in_a_directory(lake, original, rainstorm, s3, version):
     from pyiceberg.table import StaticTable

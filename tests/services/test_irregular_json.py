@@ -24,6 +24,7 @@ def warnings(rainstorm: Rainstorm, mode: str, definition: str) -> list[str]:
     return [line for line in result.stderr.splitlines() if line.startswith("warning")]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("mode", MODES)
 def test_irregular_files_give_regular_rows(rainstorm: Rainstorm, tmp_path: Path, mode: str) -> None:
     indented = json.dumps(ROWS, indent=2)
@@ -62,6 +63,7 @@ def test_the_files_of_a_commit_log_are_not_repaired(rainstorm: Rainstorm) -> Non
     assert rainstorm.sql(table("out") + "SELECT * FROM t") == [{"city": None, "n": 1}]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("mode", MODES)
 def test_warnings_are_about_all_files(rainstorm: Rainstorm, tmp_path: Path, mode: str) -> None:
     (tmp_path / "in").mkdir()

@@ -28,6 +28,7 @@ TYPES = [
 EXACTLY_ONCE = "'sink.delivery-guarantee' = 'exactly-once'"
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("more", ["", EXACTLY_ONCE])
 def test_every_type_survives_a_copy(rainstorm, postgres, more):
     theirs, ours = (", ".join(f"{it[0]} {it[index]}" for it in TYPES) for index in (1, 2))
@@ -144,6 +145,7 @@ def overlapping_upserts(postgres, value, user="postgres"):
         INSERT INTO target SELECT n % 10, {value} FROM numbers"""
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("connections", [2, 1])
 def test_overlapping_transactions_are_applied_in_order(rainstorm, postgres, connections):
     user = f"limited_to_{connections}"
@@ -188,6 +190,7 @@ def test_a_task_that_stays_behind_gives_up_its_second_connection(rainstorm, post
     assert (job["state"], job["restarts"]) == ("running", 0)
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("guarantee", ["at-least-once", "exactly-once"])
 def test_a_key_with_a_null_has_one_row(rainstorm, postgres, guarantee):
     postgres.sql("CREATE TABLE report (region text, year int, total bigint, UNIQUE (region, year))")
@@ -206,6 +209,7 @@ def test_a_key_with_a_null_has_one_row(rainstorm, postgres, guarantee):
     wait_until("they are equal", lambda: postgres.sql("SELECT * FROM report ORDER BY 3") == rows)
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("guarantee", ["at-least-once", "exactly-once"])
 def test_a_unique_value_may_pass_to_another_row(rainstorm, postgres, guarantee):
     postgres.sql("CREATE TABLE seats (id int PRIMARY KEY, seat int UNIQUE, noted serial)")

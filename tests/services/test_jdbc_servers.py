@@ -22,6 +22,7 @@ def with_parameters(postgres, table, parameters, user="postgres"):
     return postgres.jdbc(table, user=user).replace("/postgres'", f"/postgres?{parameters}'")
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("mode", ["session", "transaction"])
 def test_scans_lookups_and_writes_pass_a_pooler_whatever_the_settings(rainstorm, postgres, mode):
     postgres.sql("""CREATE TABLE source (id int PRIMARY KEY, at timestamp, instant timestamptz,
@@ -71,6 +72,7 @@ def test_a_pooler_that_refuses_the_password_is_not_an_outage(rainstorm, postgres
         )
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("more", ["", EXACTLY_ONCE])
 def test_rows_are_appended_under_row_security(rainstorm, postgres, more):
     postgres.sql("""CREATE ROLE app LOGIN; GRANT CREATE ON SCHEMA public TO app;

@@ -66,6 +66,7 @@ def test_mutual_tls_takes_files_text_and_pkcs12(broker, rainstorm, topic, tmp_pa
         assert rainstorm.sql(query(topic, tls(broker) | properties)) == ROWS
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("mechanism", MODULES)
 def test_sasl_takes_flinks_login(broker, rainstorm, topic, mechanism):
     assert rainstorm.sql(query(topic, trust(broker) | sasl(broker, mechanism))) == ROWS
@@ -78,6 +79,7 @@ def test_a_reference_is_a_password_or_a_whole_login(broker, rainstorm, topic):
     assert rainstorm.sql(query(topic, properties | {"sasl.jaas.config": "{{env:LOGIN}}"})) == ROWS
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("mechanism", MODULES)
 def test_a_wrong_password_is_named_but_not_shown(broker, rainstorm, topic, mechanism):
     rainstorm.environment["RAINSTORM_LOG"] = "rainstorm_kafka=trace"

@@ -58,6 +58,7 @@ def error_of(rainstorm: Rainstorm, name: str) -> str:
     return rainstorm.run("jobs", name)
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("guarantee", [*GUARANTEES, "none"])
 def test_messages_have_keys_headers_timestamps_and_javas_partitions(broker, rainstorm, guarantee):
     topics = [broker.topic(partitions=5), broker.topic(partitions=5)]
@@ -92,6 +93,7 @@ def test_partitioners_spread_messages_without_keys(broker, rainstorm, name, coun
     assert [partitions.count(number) for number in range(3)] == counts
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("guarantee", GUARANTEES)
 @pytest.mark.parametrize("is_buffered", [False, True])
 def test_only_a_deletion_is_a_tombstone(broker, rainstorm, guarantee, is_buffered):
@@ -122,6 +124,7 @@ def test_only_a_deletion_is_a_tombstone(broker, rainstorm, guarantee, is_buffere
     assert by_key == ({b"a": [b], b"b": [None]} if is_buffered else {b"a": [a, b], b"b": [c, None]})
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("guarantee", GUARANTEES)
 def test_a_message_that_is_too_large_fails_the_job_or_is_a_dead_letter(
     broker, rainstorm, guarantee
@@ -145,6 +148,7 @@ def test_a_message_that_is_too_large_fails_the_job_or_is_a_dead_letter(
     assert written(broker, topic) == [n for n in range(1, 501) if n != 7]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("guarantee", GUARANTEES)
 def test_a_missing_key_and_a_future_timestamp_are_dead_letters(broker, rainstorm, guarantee):
     topic = broker.topic(settings={"cleanup.policy": "compact"})
@@ -163,6 +167,7 @@ def test_a_missing_key_and_a_future_timestamp_are_dead_letters(broker, rainstorm
     assert written(broker, topic) == [1, 3, 5]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("guarantee", GUARANTEES)
 def test_a_missing_topic_is_named(broker, rainstorm, guarantee):
     options = {"sink.delivery-guarantee": guarantee, "properties.allow.auto.create.topics": "false"}
@@ -171,6 +176,7 @@ def test_a_missing_topic_is_named(broker, rainstorm, guarantee):
     )
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("guarantee", GUARANTEES)
 def test_a_wrong_password_is_named(broker, rainstorm, guarantee):
     options = {

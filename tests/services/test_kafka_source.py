@@ -138,6 +138,7 @@ def test_a_job_starts_at_the_offsets_that_the_last_one_committed(broker, rainsto
     assert read(rainstorm, table(broker, options)) == [3]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("mode", ["streaming", "batch"])
 def test_a_bounded_scan_ends_at_markers_and_aborted_messages(broker, rainstorm, mode):
     topic = broker.topic()

@@ -53,6 +53,7 @@ def source(rainstorm: Rainstorm, name: str) -> dict[str, Any]:
     return rows[0] if rows else {}
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("parallelism", [1, 2, 5])
 def test_no_row_of_a_backlog_is_late_and_an_empty_partition_is_idle(broker, rainstorm, parallelism):
     events, counts = broker.topic(3), broker.topic()

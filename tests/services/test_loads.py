@@ -91,6 +91,7 @@ def test_large_posts_to_all_masters_are_stored_once_and_their_times_rise(rainsto
     ]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("is_busy", [False, True])
 def test_workers_copy_large_tables_of_a_source(postgres, rainstorm, is_busy):
     postgres.sql(f"""CREATE TABLE keyed (id int PRIMARY KEY, v int);

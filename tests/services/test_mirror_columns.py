@@ -22,6 +22,7 @@ def generation(mirror, table):
     )
 
 
+@pytest.mark.variants
 def test_a_column_is_renamed_and_dropped_under_views(server, rainstorm):
     server.sql("CREATE TABLE t (id int PRIMARY KEY, unused int, n int, note text)")
     server.sql("INSERT INTO t VALUES (1, 0, 10, 'a'), (2, 0, 20, 'b')")
@@ -47,6 +48,7 @@ def test_a_column_is_renamed_and_dropped_under_views(server, rainstorm):
             assert mirror.verify("SOURCE shop") == {}
 
 
+@pytest.mark.variants
 def test_views_follow_a_renaming_that_comes_with_a_new_copy(server, rainstorm):
     server.sql("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 10)")
     with closing(Mirrored(server, rainstorm)) as mirror:
@@ -64,6 +66,7 @@ def test_views_follow_a_renaming_that_comes_with_a_new_copy(server, rainstorm):
         wait_until("the view has the column", lambda: mirror.sql("SELECT SUM(n) FROM v") == [(6,)])
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize(
     ("of_postgres", "of_mysql"),
     [
@@ -98,6 +101,7 @@ def test_a_view_keeps_its_column_when_names_are_used_again(
             assert mirror.sql("SELECT * FROM v UNION ALL SELECT * FROM plain") == [(2, 10)] * 2
 
 
+@pytest.mark.variants
 def test_an_excluded_column_stays_out_under_a_new_name(server, rainstorm):
     server.sql("CREATE TABLE t (id int PRIMARY KEY, secret text); INSERT INTO t VALUES (1, 's')")
     with closing(Mirrored(server, rainstorm)) as mirror:
@@ -109,6 +113,7 @@ def test_an_excluded_column_stays_out_under_a_new_name(server, rainstorm):
             mirror.assert_same("SELECT id FROM t", "SELECT * FROM shop.t")
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("key", ["PRIMARY KEY", ""])
 def test_a_default_and_more_digits_need_no_copy(postgres, rainstorm, key):
     postgres.sql(f"""CREATE TABLE t (id int {key}, price numeric(5, 2), unused int);
@@ -151,6 +156,7 @@ def test_a_publication_and_grants_choose_columns_and_rows(postgres, rainstorm):
         mirror.assert_same("SELECT id, n FROM t WHERE id > 3", "SELECT * FROM shop.t")
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("collation", ["utf8mb4_0900_ai_ci", "utf8mb4_general_ci", "utf8mb4_bin"])
 def test_a_cascade_finds_each_spelling_of_a_text_key(mysql, rainstorm, collation):
     text = f"varchar(9) COLLATE {collation}"

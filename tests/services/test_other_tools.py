@@ -165,6 +165,7 @@ def test_a_compacted_table_is_sorted_and_has_one_row_for_each_key(rainstorm: Rai
     assert pq.read_metadata(base).row_group(0).column(1).has_column_index
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("name", ["__DEFAULT_PARTITION__", "__HIVE_DEFAULT_PARTITION__"])
 def test_default_partitions_are_null(rainstorm: Rainstorm, name: str) -> None:
     path = rainstorm.directory / "t"

@@ -57,6 +57,7 @@ def wait_for_error(rainstorm, *words):
     assert all(word in error for word in words), error
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("identity", ["DEFAULT", "FULL"])
 def test_a_view_follows_every_kind_of_change(rainstorm, postgres, identity):
     create_items(postgres, identity)
@@ -214,6 +215,7 @@ def test_joins_see_each_version_and_wait_for_the_snapshot(rainstorm, postgres):
     assert len(slots(postgres)) == 1
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("authority", ["authority", "server"])
 def test_tls_and_scram_work_and_a_select_leaves_no_slot(rainstorm, postgres, authority):
     def openssl(name, *more):

@@ -232,6 +232,7 @@ def test_pandas_reads_tables_and_queries(engine):
     assert frame.to_dict("records") == [{"id": 2, "ts": datetime(2020, 1, 1, 0, 1, 30)}]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("binary", [False, True])
 def test_psycopg_sends_and_receives_values(reader, binary):
     instant = datetime(2020, 1, 2, 3, 4, 5, 6, UTC)

@@ -88,6 +88,7 @@ def test_adbc_and_polars(url):
     assert frame.to_dict(as_series=False) == rows
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("count", [3, 100_000], ids=["inline", "staged"])
 def test_copy_sees_the_definitions_of_its_transaction(connection, count):
     def copy(suffix, start):
@@ -108,6 +109,7 @@ def test_copy_sees_the_definitions_of_its_transaction(connection, count):
     assert totals == (2 * count, 2 * count)
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("protocol", ["simple", "prepared"])
 def test_the_standard_transaction_of_pgbench(url, connection, protocol):
     connection.execute(PGBENCH)

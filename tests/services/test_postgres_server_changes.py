@@ -103,20 +103,19 @@ HARMLESS = [
 
 def create_views(rainstorm, postgres, tables):
     """Creates each table, and a view of it with the name `v_NAME`."""
-    script = "SET 'parallelism.default' = '1';"
+    rainstorm.slots = len(tables) + 1
+    rainstorm.start_cluster()
     # Each checkpoint of each view takes CPU time, also while its table is idle.
-    seconds = 0.3 if len(tables) == 1 else 1
+    seconds = 0.3 if len(tables) == 1 else 2
     for name, create, *_ in tables:
         postgres.sql(f"CREATE TYPE {name}_mood AS ENUM ('sad'); {create.format(t=name)}")
         more = f"'debezium.publication.name' = '{name}_feed'" if "_feed" in create else ""
-        script += (
+        rainstorm.sql(
+            "SET 'parallelism.default' = '1';"
             f"CREATE TABLE {name} ({COLUMNS}) {postgres.cdc(name, more)};"
             f"CREATE MATERIALIZED VIEW v_{name} FRESHNESS = INTERVAL '{seconds}' SECOND "
             f"AS SELECT * FROM {name};"
         )
-    rainstorm.slots = len(tables) + 1
-    rainstorm.start_cluster()
-    rainstorm.sql(script)
 
 
 def errors(rainstorm):
@@ -138,6 +137,7 @@ def alter_views(rainstorm, postgres, tables, action):
 
 
 @pytest.mark.long
+@pytest.mark.variants
 @pytest.mark.parametrize("is_suspended", [False, True])
 def test_a_view_is_right_or_names_the_change(rainstorm, postgres, is_suspended):
     postgres.settings += ["max_replication_slots=30", "max_wal_senders=30"]

@@ -87,6 +87,7 @@ def test_a_request_that_hangs_is_repeated(rainstorm, proxy, bucket):
     assert proxy.requests[0].path == proxy.requests[1].path
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("file_format", ["parquet", "csv"])
 def test_a_table_is_written_overwritten_and_read(rainstorm, bucket, file_format):
     t = table(f"s3://{bucket}/a b/t", file_format=file_format)
@@ -131,6 +132,7 @@ def test_a_denied_request_names_the_bucket_and_the_action(rainstorm, bucket):
     assert f"in bucket '{bucket}' was denied" in error
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("header", ["if-none-match", "if-match"])
 @pytest.mark.parametrize("response", ["unconditional", "unsupported"])
 def test_a_store_without_conditions_is_refused(rainstorm, s3, proxy, bucket, header, response):

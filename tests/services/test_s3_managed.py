@@ -112,6 +112,7 @@ def test_files_with_unusual_characters_are_read(rainstorm, service):
     assert ids(rainstorm, table()) == list(range(len(names)))
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("mode", ["", BATCH])
 def test_an_object_that_is_not_read_is_named(rainstorm, service, mode):
     odd = ["lake/t", "lake/t//a.csv", "lake/t/./b.csv", "lake/t/../c.csv", "lake/t/d\t.csv"]
@@ -142,6 +143,7 @@ def test_a_slow_upload_continues_and_a_stalled_one_is_repeated(rainstorm, servic
     assert (attempts["slow"], attempts["stalled"]) == (1, 2)
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("refusal", [(400, "Throttling"), (403, "SlowDown"), (400, "ExpiredToken")])
 def test_throttling_and_expiry_are_retried_whatever_their_status(rainstorm, service, refusal):
     attempts = Counter()

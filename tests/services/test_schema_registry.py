@@ -152,6 +152,7 @@ def test_json_with_references(broker, rainstorm, registry, client):
     assert written == [users[0] | {"mixed": "5"}, users[1]]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize(
     ("name", "schema", "key"),
     [
@@ -262,6 +263,7 @@ REFUSING = {
 }
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize(
     ("name", "guarantee"),
     [

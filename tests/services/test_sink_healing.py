@@ -10,6 +10,7 @@ EXACTLY_ONCE = "'sink.delivery-guarantee' = 'exactly-once'"
 WARNINGS = "SELECT warnings FROM rainstorm.pipelines WHERE name = '{}'"
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize(
     ("action", "more"),
     [("", ""), ("ON DELETE CASCADE", EXACTLY_ONCE), ("DEFERRABLE INITIALLY DEFERRED", "")],
@@ -65,6 +66,7 @@ def test_a_table_that_was_created_again_is_refilled(postgres, rainstorm):
             assert postgres.sql(f"SELECT id FROM {name} ORDER BY id") == [(id,) for id in ids]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("more", ["", EXACTLY_ONCE])
 def test_a_blocked_sink_shows_its_lag_and_continues_once_its_row_is_corrected(
     postgres, rainstorm, more

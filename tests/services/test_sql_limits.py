@@ -3,16 +3,14 @@
 `.ci/bench build` gives an optimized program for `TEST_PROGRAM`, whose stack frames differ.
 """
 
-import os
 import random
 from itertools import product
 
 import psycopg
 import pytest
 from database import Database
-from schedule import SEED
+from schedule import IS_LONG, SEED
 
-IS_LONG = os.environ.get("RAINSTORM_LONG_TESTS", "0") != "0"
 # The statements around an expression need a few operators and levels of their own.
 OPERATORS = 990
 LEVELS = 190

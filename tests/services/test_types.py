@@ -1,6 +1,5 @@
 """Types in the dialect `postgres` and in mirrors behave as they do in PostgreSQL."""
 
-import os
 from contextlib import closing, suppress
 from datetime import timedelta
 from decimal import Decimal
@@ -12,10 +11,9 @@ from database import Database
 from host import wait_until
 from mirror import NATIVE, Mirrored
 from psycopg import errors
-from schedule import SEED
+from schedule import IS_LONG, SEED
 from type_matrix import TYPES, WAYS, Matrix, Server
 
-IS_LONG = os.environ.get("RAINSTORM_LONG_TESTS", "0") != "0"
 STAGES = "CREATE TYPE stage AS ENUM ('placed', 'shipped', 'delivered')"
 
 
@@ -199,6 +197,7 @@ def test_a_plain_numeric_is_rounded_with_one_warning(postgres, pg):
     assert "2 values truncated or rounded" in str(pg.sql("VERIFY SOURCE shop"))
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("guarantee", ["at-least-once", "exactly-once"])
 def test_a_sink_does_not_round_to_the_former_type_of_its_target(postgres, pg, guarantee):
     postgres.sql("CREATE TABLE copied (id int PRIMARY KEY, fee numeric(4, 2), at timestamp(0))")
@@ -214,6 +213,7 @@ def test_a_sink_does_not_round_to_the_former_type_of_its_target(postgres, pg, gu
     assert postgres.sql(added) == [("1000.0049", "2026-01-01 00:00:00.5")]
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("dialect", ["postgres", "default"])
 def test_a_sink_writes_intervals_and_microseconds(postgres, pg, dialect):
     columns = "(id int PRIMARY KEY, i interval, at time)"

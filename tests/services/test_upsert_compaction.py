@@ -27,6 +27,7 @@ def wait_for_counts(rainstorm: Rainstorm, path: Path, end: int, kind: str = "par
 
 
 @pytest.mark.long
+@pytest.mark.variants
 @pytest.mark.parametrize("kind", ["parquet", "json"])
 def test_a_paused_follower_sees_deletions_or_is_refused(rainstorm: Rainstorm, kind: str) -> None:
     path, copy, source = (rainstorm.directory / name for name in ("t", "copy", "in"))

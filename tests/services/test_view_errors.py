@@ -184,6 +184,7 @@ def test_a_view_of_an_expired_log_gains_aggregates_and_keeps_its_errors(api):
     assert late() == {}
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("parallelism", [1, 2])
 def test_a_window_skips_an_overflow_and_gains_an_aggregate(api, parallelism):
     query = """SELECT k, SUM(n) AS s {} FROM TUMBLE(TABLE t, DESCRIPTOR(at), INTERVAL '1' HOUR)

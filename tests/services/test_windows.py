@@ -131,6 +131,7 @@ def test_shuffled_rows_with_restarts_give_the_batch_result_apart_from_late_rows(
         assert found == expected, (kind, policy)
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("suffix", ["", " APPEND ONLY"])
 def test_a_first_build_counts_all_stored_rows_and_verify_compares_fired_windows(client, suffix):
     client.run(TABLE + suffix)
@@ -214,6 +215,7 @@ def test_stray_rows_are_kept_and_do_not_advance_the_watermark(client):
     assert client.counts()[30] == 1
 
 
+@pytest.mark.variants
 @pytest.mark.parametrize("kind", ["table", "log"])
 def test_the_clock_fires_the_last_window_of_a_quiet_source_once(database, client, kind):
     table = TABLE.replace(f"'{DELAY}' SECOND", "'0' SECOND")

@@ -65,8 +65,11 @@ fn main() -> ExitCode {
         trials.push(Trial::test("the_same_seed_gives_the_same_run", move || repeats(first)));
     }
     trials.push(Trial::test("nothing_grows_over_weeks", move || ages(first)));
+    let variant = test_size::variable("RAINSTORM_VARIANT").unwrap_or(0) as usize;
+    let chosen = Mistake::ALL[variant % Mistake::ALL.len()];
     trials.extend(Mistake::ALL.map(|mistake| {
         Trial::test(format!("a_planted_mistake_is_noticed::{mistake:?}"), move || notices(mistake))
+            .with_ignored_flag(mistake != chosen && !test_size::is_long())
     }));
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
