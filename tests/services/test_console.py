@@ -378,11 +378,11 @@ def check_the_graph_of_other_roles(rainstorm, page):
     expect(card(page, "shop")).to_contain_text(re.compile(r"running.*lag \d"))
     expect(card(page, "prices")).to_contain_text(re.compile("memory.*1 row skipped"))
     expect(edges(page)).to_have_count(5)
-    expect(page_alert(page)).to_have_count(0)
+    expect(page.get_by_role("alert")).to_have_count(0)
     page.get_by_role("button", name="Log out").click()
     log_in(page, "guest", "password")
     expect(page.get_by_role("article").get_by_role("heading")).to_have_text(["prices"])
-    expect(page_alert(page)).to_have_count(0)
+    expect(page.get_by_role("alert")).to_have_count(0)
 
 
 def test_the_graph_leads_from_a_source_to_a_sink(rainstorm, postgres, page):

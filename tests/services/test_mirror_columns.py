@@ -22,7 +22,6 @@ def generation(mirror, table):
     )
 
 
-@pytest.mark.variants
 def test_a_column_is_renamed_and_dropped_under_views(server, rainstorm):
     server.sql("CREATE TABLE t (id int PRIMARY KEY, unused int, n int, note text)")
     server.sql("INSERT INTO t VALUES (1, 0, 10, 'a'), (2, 0, 20, 'b')")
@@ -48,7 +47,6 @@ def test_a_column_is_renamed_and_dropped_under_views(server, rainstorm):
             assert mirror.verify("SOURCE shop") == {}
 
 
-@pytest.mark.variants
 def test_views_follow_a_renaming_that_comes_with_a_new_copy(server, rainstorm):
     server.sql("CREATE TABLE t (id int PRIMARY KEY, n int); INSERT INTO t VALUES (1, 10)")
     with closing(Mirrored(server, rainstorm)) as mirror:
@@ -66,7 +64,6 @@ def test_views_follow_a_renaming_that_comes_with_a_new_copy(server, rainstorm):
         wait_until("the view has the column", lambda: mirror.sql("SELECT SUM(n) FROM v") == [(6,)])
 
 
-@pytest.mark.variants
 @pytest.mark.parametrize(
     ("of_postgres", "of_mysql"),
     [
@@ -101,7 +98,6 @@ def test_a_view_keeps_its_column_when_names_are_used_again(
             assert mirror.sql("SELECT * FROM v UNION ALL SELECT * FROM plain") == [(2, 10)] * 2
 
 
-@pytest.mark.variants
 def test_an_excluded_column_stays_out_under_a_new_name(server, rainstorm):
     server.sql("CREATE TABLE t (id int PRIMARY KEY, secret text); INSERT INTO t VALUES (1, 's')")
     with closing(Mirrored(server, rainstorm)) as mirror:
