@@ -14,6 +14,7 @@ from test_kafka_source import administer
 from test_view_history import FRESH, STORED
 
 SUMS = "SELECT k, SUM(n) AS s FROM t GROUP BY k"
+OVER_TWIN = SUMS.replace("FROM t", "FROM twin")
 WINDOWS = """SELECT k, {} AS s FROM TABLE(TUMBLE(TABLE t, DESCRIPTOR(ts), INTERVAL '1' MINUTE))
     GROUP BY window_start, window_end, k"""
 
@@ -81,8 +82,11 @@ def test_another_way_to_a_log_must_have_its_history(rainstorm):
         refusal = api.run(f"ALTER MATERIALIZED VIEW {view} AS {query}").text
         assert "u' from offset 3 instead of 0" in refusal
     api.sql("CREATE TABLE twin LIKE u")
-    from_twin = api.run(f"ALTER MATERIALIZED VIEW w AS {SUMS.replace('FROM t', 'FROM twin')}")
+    from_twin = api.run(f"ALTER MATERIALIZED VIEW w AS {OVER_TWIN}")
     assert "twin' from offset 3 instead of 0" in from_twin.text
+    # Both tables read one stored log, so the state is kept.
+    assert replaced(api, "v", OVER_TWIN) == [[1, 3], [2, 5]]
+    assert "would lose their history" in api.run("REFRESH MATERIALIZED VIEW v").text
     branches = "SELECT k FROM early UNION ALL SELECT k FROM {}".format
     api.sql(f"CREATE MATERIALIZED VIEW branches {FRESH} AS {branches('v')}")
     one_moves = api.run(f"ALTER MATERIALIZED VIEW branches AS {branches('late')}")
@@ -137,7 +141,12 @@ def test_a_draft_of_a_topic_is_compared_at_equal_offsets(broker, rainstorm):
         'properties.bootstrap.servers' = '{broker.address}', 'format' = 'json',
         'scan.startup.mode' = 'earliest-offset');
         CREATE MATERIALIZED VIEW v FRESHNESS = INTERVAL '5' SECOND AS {SUMS}""")
+    api.sql(f"CREATE TABLE twin LIKE t; CREATE MATERIALIZED VIEW moved {FRESH} AS {OVER_TWIN}")
+    assert replaced(api, "moved", SUMS) == [[0, 2450], [1, 2500]]
+    api.sql("DROP MATERIALIZED VIEW moved")
     administer(broker, "delete_records", TopicPartition(topic, 0, 100))
+    refusal = api.run(f"ALTER MATERIALIZED VIEW v AS {OVER_TWIN}").text
+    assert f"twin' from offset 100 of {topic}-0 instead of 0" in refusal
     api.sql(f"""CREATE MATERIALIZED VIEW draft REPLACES v {FRESH} AS
         SELECT k, SUM(n) + k AS s FROM t GROUP BY k""")
     for partition in (0, 1, 0):

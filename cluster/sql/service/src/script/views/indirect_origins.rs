@@ -1,4 +1,4 @@
-//! Prevents a replacement that would lose history by reading a log through other views.
+//! Prevents a replacement that would lose history by reading a log through other views or tables.
 //!
 //! A view has the rows of a log from its own [`Origins`] on, or from those of a view that it reads. A draft
 //! that reaches the log in another way must get at least those rows.
@@ -18,11 +18,33 @@ struct Reader<'a> {
     table: &'a str,
 }
 
-/// Returns the readers of each table below a view. Tables that share a stored log count as one.
+/// The log that a table reads, which other tables may read too.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+enum Log<'a> {
+    Stored { url: String },
+    Kafka { servers: &'a str, topics: &'a str },
+    Other { table: &'a str },
+}
+
+impl<'a> Log<'a> {
+    fn of(table: &'a TableDefinition) -> Self {
+        if let Some(managed) = table.managed() {
+            return Self::Stored { url: managed.url().into() };
+        }
+        let option = |name: &str| table.options.get(name).map(String::as_str);
+        let topics = option("topic").or_else(|| option("topic-pattern"));
+        match option("properties.bootstrap.servers").zip(topics) {
+            Some((servers, topics)) => Self::Kafka { servers, topics },
+            None => Self::Other { table: &table.name },
+        }
+    }
+}
+
+/// Returns the readers of each log below a view.
 fn readers_below<'a>(
     view: &'a TableDefinition,
     catalog: &'a Catalog,
-) -> BTreeMap<String, Vec<Reader<'a>>> {
+) -> BTreeMap<Log<'a>, Vec<Reader<'a>>> {
     let mut readers = BTreeMap::<_, Vec<_>>::new();
     let mut visited = BTreeSet::new();
     let mut pending = vec![view];
@@ -30,8 +52,10 @@ fn readers_below<'a>(
         let names = view.view().into_iter().flat_map(|view| &view.record.relations);
         for input in names.filter_map(|name| catalog.exact_table(name)) {
             if !input.is_materialized_view() {
-                let log = input.managed().map_or_else(|| input.name.clone(), |it| it.url().into());
-                readers.entry(log).or_default().push(Reader { view, table: &input.name });
+                readers
+                    .entry(Log::of(input))
+                    .or_default()
+                    .push(Reader { view, table: &input.name });
             } else if visited.insert(&input.name) {
                 pending.push(input);
             }
@@ -53,7 +77,7 @@ impl Pipelines {
         let shared = &self.planner.catalog.snapshot().await?.catalog;
         let is_same = |old: &Reader<'_>, new: &Reader<'_>| {
             let name = if old.view.name == original.name { &draft.name } else { &old.view.name };
-            new.view.name == *name
+            new.view.name == *name && new.table == old.table
         };
         let mut before = readers_below(original, shared);
         for (log, after) in readers_below(draft, catalog) {
@@ -76,7 +100,7 @@ impl Pipelines {
                 let is_lost = missed.len() == after.len() || missed.iter().any(|it| is_new(it.0));
                 if let Some((_, lost)) = missed.pop().filter(|_| is_lost) {
                     return Ok(Some(format!(
-                        "it would no longer read table '{}' through the same views, and {lost}",
+                        "it would no longer read table '{}' in the same way, and {lost}",
                         old.table
                     )));
                 }
