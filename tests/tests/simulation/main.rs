@@ -21,6 +21,7 @@ mod settings;
 mod world;
 
 use std::process::ExitCode;
+use std::sync::LazyLock;
 use std::time::{Duration, Instant};
 
 use libtest_mimic::{Arguments, Failed, Trial};
@@ -39,7 +40,12 @@ const RUN_TIMEOUT: Duration = Duration::from_mins(10);
 /// The number of lines of its trace that a failed run shows.
 const SHOWN_LINES: usize = 30;
 
+/// The run of the first seed, which two tests examine.
+static FIRST_RUN: LazyLock<Result<Outcome, Failed>> =
+    LazyLock::new(|| run_in_child(first_seed(), None));
+
 /// How the process of a run has ended.
+#[derive(Clone)]
 struct Outcome {
     status: Option<i32>,
     trace: String,
@@ -50,7 +56,7 @@ fn main() -> ExitCode {
     if let Some(settings) = Settings::from_variables() {
         run::run_and_exit(settings);
     }
-    let first = test_size::variable("RAINSTORM_SIMULATION_FIRST_SEED").unwrap_or(1);
+    let first = first_seed();
     let count = test_size::count("RAINSTORM_SIMULATION_SEEDS", 1, 10);
     let mut trials = Vec::new();
     if let Some(minutes) = test_size::variable("RAINSTORM_SIMULATION_MINUTES") {
@@ -62,7 +68,7 @@ fn main() -> ExitCode {
         }));
     }
     if cfg!(target_os = "linux") {
-        trials.push(Trial::test("the_same_seed_gives_the_same_run", move || repeats(first)));
+        trials.push(Trial::test("the_same_seed_gives_the_same_run", repeats));
     }
     trials.push(Trial::test("nothing_grows_over_weeks", move || ages(first)));
     let variant = test_size::variable("RAINSTORM_VARIANT").unwrap_or(0) as usize;
@@ -72,6 +78,10 @@ fn main() -> ExitCode {
             .with_ignored_flag(mistake != chosen && !test_size::is_long())
     }));
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
+}
+
+fn first_seed() -> u64 {
+    test_size::variable("RAINSTORM_SIMULATION_FIRST_SEED").unwrap_or(1)
 }
 
 fn run_in_child(seed: u64, variable: Option<(&str, String)>) -> Result<Outcome, Failed> {
@@ -90,7 +100,8 @@ fn run_in_child(seed: u64, variable: Option<(&str, String)>) -> Result<Outcome, 
 }
 
 fn passes(seed: u64) -> Result<(), Failed> {
-    let Outcome { status, trace, errors } = run_in_child(seed, None)?;
+    let outcome = if seed == first_seed() { FIRST_RUN.clone() } else { run_in_child(seed, None) };
+    let Outcome { status, trace, errors } = outcome?;
     if status == Some(0) {
         return Ok(());
     }
@@ -121,9 +132,10 @@ fn run_for(first: u64, time: Duration) -> Result<(), Failed> {
 }
 
 /// The trace has every statement, answer, fault and write to the store, with its time.
-fn repeats(seed: u64) -> Result<(), Failed> {
-    let first = run_in_child(seed, None)?.trace;
+fn repeats() -> Result<(), Failed> {
+    let seed = first_seed();
     let second = run_in_child(seed, None)?.trace;
+    let first = FIRST_RUN.clone()?.trace;
     if let Some((one, other)) = first.lines().zip(second.lines()).find(|(one, other)| one != other)
     {
         return Err(format!("two runs of seed {seed} differ:\n{one}\n{other}").into());

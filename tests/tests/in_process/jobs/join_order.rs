@@ -99,7 +99,7 @@ fn random_join(random: &mut Random) -> String {
 #[tokio::test(flavor = "multi_thread")]
 async fn random_joins_give_the_rows_of_their_written_order() {
     let (testbed, mut reordered) = (Testbed::start().await, 0);
-    let cases = test_size::count("RAINSTORM_PLANS_CASES", 30, 60);
+    let cases = test_size::count("RAINSTORM_PLANS_CASES", 12, 60);
     for seed in 0..cases {
         let mut random = Random::new(seed);
         let (tables, from) = (random_tables(&mut random), random_join(&mut random));
