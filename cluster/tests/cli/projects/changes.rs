@@ -164,12 +164,22 @@ async fn no_job_continues_in_the_former_directory_of_a_rewritten_table() {
         has_rows(count).await;
     }
 
+    let savepoint = cluster.output(&["savepoint", "j"]).await;
     cluster.sql("STOP JOB 'j'").await;
     cluster.sql("ALTER TABLE a ALTER COLUMN n TYPE INT USING CAST(n AS INT)").await;
     std::fs::write(cluster.path("j.sql"), job).unwrap();
     refuses(&cluster, &["submit", "j.sql", "--restore"], "table 'a' has been rewritten").await;
     cluster.sql("ALTER TABLE a RENAME TO b").await;
     refuses(&cluster, &["submit", "j.sql", "--restore"], "table 'a' has been rewritten").await;
+
+    cluster.sql("ALTER TABLE b RENAME TO a").await;
+    cluster.sql("ALTER TABLE t ALTER COLUMN n TYPE INT USING CAST(n AS INT)").await;
+    std::fs::write(cluster.path("k.sql"), job.replace("'j'", "'k'")).unwrap();
+    let from_savepoint = ["submit", "k.sql", "--from", savepoint.trim()];
+    refuses(&cluster, &from_savepoint, "table 't' has been rewritten").await;
+    cluster.sql("DROP TABLE t; CREATE TABLE t (n DOUBLE); INSERT INTO t VALUES (2)").await;
+    cluster.output(&from_savepoint).await;
+    has_rows("4").await;
 }
 
 #[tokio::test]

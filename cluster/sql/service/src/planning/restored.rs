@@ -11,16 +11,16 @@ use futures::StreamExt as _;
 use object_store::ObjectStore;
 use object_store::path::Path;
 use rainstorm_base::format::Format;
-use rainstorm_catalog::{Catalog, Column, TableDefinition};
+use rainstorm_catalog::{Catalog, Column, Namespace, TableDefinition};
 use rainstorm_core::Error;
 use rainstorm_core::connector::options::WatermarkOptions;
 use rainstorm_core::graph::JobGraph;
 use rainstorm_core::semantics::{Semantics, SemanticsVersion};
 use rainstorm_filesystem::infer::InferredTables;
-use rainstorm_jobs::PlanChoices;
 use rainstorm_jobs::codec::encode_graph;
 use rainstorm_jobs::record::{Definitions, JobRecords};
 use rainstorm_jobs::restore::read_savepoint;
+use rainstorm_jobs::{Manifest, PlanChoices};
 use rainstorm_planner::context::Session;
 use rainstorm_planner::steps::JobPlan;
 use rainstorm_planner::users::User;
@@ -219,17 +219,20 @@ impl ScriptPlanner {
         }
         let Some(restore) = request.restore else {
             self.locations.connect(&request.from, &storage).await?;
-            return match read_savepoint(&*self.files, &request.from).await {
-                Ok(saved) => Ok(Started {
-                    settings: inherited(saved.semantics, first),
-                    version: known(saved.semantics.version, &request.from)?,
-                    definitions: Definitions::default(),
-                    choices: Some(saved.choices),
-                }),
+            let saved = match read_savepoint(&*self.files, &request.from).await {
                 // Admission reports it.
-                Err(Error::Restore { .. }) => Ok(Started::default()),
-                Err(other) => Err(other.into()),
+                Err(Error::Restore { .. }) => return Ok(Started::default()),
+                read => read?,
             };
+            if resumed.is_none() {
+                Box::pin(self.check_inputs_not_rewritten(&request.from, &saved)).await?;
+            }
+            return Ok(Started {
+                settings: inherited(saved.semantics, first),
+                version: known(saved.semantics.version, &request.from)?,
+                definitions: Definitions::default(),
+                choices: Some(saved.choices),
+            });
         };
         let name = match resumed {
             Some(name) => Some(name.to_owned()),
@@ -280,6 +283,35 @@ impl ScriptPlanner {
                      from the beginning with --fresh"
                 );
                 return Err(Error::Restore { what: format!("job {job}"), reason });
+            }
+        }
+        Ok(())
+    }
+
+    /// Refuses a savepoint with a position in a table that has been rewritten. The job would read
+    /// all rows of that table again. A new table of the same name has other rows, and is accepted.
+    async fn check_inputs_not_rewritten(&self, path: &str, saved: &Manifest) -> Result<(), Error> {
+        let segments: Vec<_> = path.split('/').collect();
+        let [.., job, "steps", _, "manifests", _] = segments[..] else { return Ok(()) };
+        if job_names::check(job).is_err() {
+            return Ok(());
+        }
+        let record = JobRecords::new(&self.files).read(job).await?;
+        let kept = &record.definitions().catalog;
+        if kept.is_empty() {
+            return Ok(());
+        }
+        let Ok(shared) = self.catalog.snapshot().await else { return Ok(()) };
+        let kept = self.catalog.parse(kept.clone()).await?;
+        for (table, _) in moved_tables(&kept, &shared.catalog) {
+            let id = kept.id(Namespace::Relation, &table);
+            let still_exists = shared.catalog.ordered_relations().any(|(own, _)| Some(own) == id);
+            if still_exists && saved.sources.values().any(|source| source.table == table) {
+                let reason = format!(
+                    "table '{table}' has been rewritten since, so the job would read its rows \
+                     again; start from the beginning with --fresh"
+                );
+                return Err(Error::Restore { what: format!("savepoint {path}"), reason });
             }
         }
         Ok(())
