@@ -91,6 +91,10 @@ def test_another_way_to_a_log_must_have_its_history(rainstorm):
     api.sql(f"CREATE MATERIALIZED VIEW branches {FRESH} AS {branches('v')}")
     one_moves = api.run(f"ALTER MATERIALIZED VIEW branches AS {branches('late')}")
     assert "u' from offset 3 instead of 0" in one_moves.text
+    api.sql(f"ALTER MATERIALIZED VIEW branches AS {branches('early')}")
+    for moved in (branches("u"), "SELECT early.k FROM early JOIN late USING (k)"):
+        refusal = api.run(f"ALTER MATERIALIZED VIEW branches AS {moved}").text
+        assert "u' from offset 3 instead of 0" in refusal
     api.sql("DROP MATERIALIZED VIEW branches")
     assert replaced(api, "v", over_rows) == [[1, 3], [2, 5]]
     # It still reads `early`, and gains another input.
@@ -143,10 +147,16 @@ def test_a_draft_of_a_topic_is_compared_at_equal_offsets(broker, rainstorm):
         CREATE MATERIALIZED VIEW v FRESHNESS = INTERVAL '5' SECOND AS {SUMS}""")
     api.sql(f"CREATE TABLE twin LIKE t; CREATE MATERIALIZED VIEW moved {FRESH} AS {OVER_TWIN}")
     assert replaced(api, "moved", SUMS) == [[0, 2450], [1, 2500]]
-    api.sql("DROP MATERIALIZED VIEW moved")
+    other = broker.topic()
+    api.sql(f"""CREATE TABLE other WITH ('topic' = '{other}') LIKE t;
+        CREATE TABLE both_topics WITH ('topic' = '{topic};{other}') LIKE t""")
     administer(broker, "delete_records", TopicPartition(topic, 0, 100))
-    refusal = api.run(f"ALTER MATERIALIZED VIEW v AS {OVER_TWIN}").text
-    assert f"twin' from offset 100 of {topic}-0 instead of 0" in refusal
+    for table in ("twin", "both_topics"):
+        query = SUMS.replace("FROM t", f"FROM {table}")
+        refusal = api.run(f"ALTER MATERIALIZED VIEW v AS {query}").text
+        assert f"{table}' from offset 100 of {topic}-0 instead of 0" in refusal
+    assert replaced(api, "moved", SUMS.replace("FROM t", "FROM other")) == []
+    api.sql("DROP MATERIALIZED VIEW moved")
     api.sql(f"""CREATE MATERIALIZED VIEW draft REPLACES v {FRESH} AS
         SELECT k, SUM(n) + k AS s FROM t GROUP BY k""")
     for partition in (0, 1, 0):

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use rainstorm_catalog::{Catalog, TableDefinition};
 use rainstorm_core::Result;
+use rainstorm_core::graph::{JobGraph, NodeKind};
 
 use super::origins::Origins;
 use crate::script::pipelines::Pipelines;
@@ -18,11 +19,11 @@ struct Reader<'a> {
     table: &'a str,
 }
 
-/// The log that a table reads, which other tables may read too.
+/// Where a table's log is. Other tables may read it too.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Log<'a> {
     Stored { url: String },
-    Kafka { servers: &'a str, topics: &'a str },
+    Kafka { servers: &'a str },
     Other { table: &'a str },
 }
 
@@ -31,10 +32,8 @@ impl<'a> Log<'a> {
         if let Some(managed) = table.managed() {
             return Self::Stored { url: managed.url().into() };
         }
-        let option = |name: &str| table.options.get(name).map(String::as_str);
-        let topics = option("topic").or_else(|| option("topic-pattern"));
-        match option("properties.bootstrap.servers").zip(topics) {
-            Some((servers, topics)) => Self::Kafka { servers, topics },
+        match table.options.get("properties.bootstrap.servers") {
+            Some(servers) => Self::Kafka { servers },
             None => Self::Other { table: &table.name },
         }
     }
@@ -64,15 +63,50 @@ fn readers_below<'a>(
     readers
 }
 
+/// Returns how often a query reads each table, also if its branches share a source.
+fn scan_counts(graph: &JobGraph) -> BTreeMap<&str, usize> {
+    let nodes = graph.dataflow();
+    let mut paths = vec![0_usize; nodes.len()];
+    let mut counts = BTreeMap::<_, usize>::new();
+    for (index, node) in nodes.iter().enumerate().rev() {
+        let own = paths[index].max(1);
+        for input in node.inputs() {
+            paths[input] = paths[input].saturating_add(own);
+        }
+        if let NodeKind::Source(source) = node.kind {
+            let count = counts.entry(source.table.as_str()).or_default();
+            *count = count.saturating_add(own);
+        }
+    }
+    counts
+}
+
+/// Returns whether a draft still reads a table of its original, but in fewer places.
+pub(super) fn has_fewer_scans(
+    draft: &JobGraph,
+    original: &JobGraph,
+    former_name: impl Fn(&str) -> String,
+) -> bool {
+    let before = scan_counts(original);
+    scan_counts(draft).into_iter().any(|(table, now)| {
+        before
+            .get(former_name(table).as_str())
+            .or(before.get(table))
+            .is_some_and(|&then| now < then)
+    })
+}
+
 impl Pipelines {
     /// Describes the rows that a draft would miss because a view no longer reads a log for it.
     ///
-    /// `own` has the origins of the draft, and `catalog` the definitions that it uses.
+    /// `own` has the origins of the draft, and `catalog` the definitions that it uses. If it
+    /// [`has_fewer_scans`], a new reader may also have taken over from one that remains.
     pub(super) async fn lost_through_other_views(
         &self,
         (draft, own): (&TableDefinition, &Origins),
         catalog: &Catalog,
         original: &TableDefinition,
+        has_fewer_scans: bool,
     ) -> Result<Option<String>> {
         let shared = &self.planner.catalog.snapshot().await?.catalog;
         let is_same = |old: &Reader<'_>, new: &Reader<'_>| {
@@ -83,22 +117,32 @@ impl Pipelines {
         for (log, after) in readers_below(draft, catalog) {
             let before = before.remove(&log).unwrap_or_default();
             let is_new = |new: &Reader<'_>| !before.iter().any(|old| is_same(old, new));
-            for old in before.iter().filter(|old| !after.iter().any(|new| is_same(old, new))) {
-                let earlier = self.recorded_origins(old.view, old.table).await?.unwrap_or_default();
+            let has_left = |old: &Reader<'_>| !after.iter().any(|new| is_same(old, new));
+            for old in before.iter().filter(|old| has_fewer_scans || has_left(old)) {
+                let recorded =
+                    self.recorded_origins(old.view, old.table).await?.unwrap_or_default();
                 let mut missed = Vec::new();
-                for new in &after {
-                    let later = if new.view.name == draft.name {
+                let mut is_kept = !has_left(old);
+                for new in after.iter().filter(|new| !is_same(old, new)) {
+                    let mut earlier = recorded.in_table(new.table, old.table);
+                    let mut later = if new.view.name == draft.name {
                         own.in_table(new.table, new.table)
                     } else {
                         self.origins_of_input(new.view, new.table, [shared, catalog]).await?
                     };
+                    let is_other_kafka_table =
+                        matches!(log, Log::Kafka { .. }) && new.table != old.table;
+                    if is_other_kafka_table && !earlier.keep_common_topics(&mut later) {
+                        continue;
+                    }
                     // A build without origins counts as having read the whole log.
-                    let lost = earlier.in_table(new.table, old.table).missed_by(&later);
-                    missed.extend(lost.filter(|_| !later.is_empty()).map(|lost| (new, lost)));
+                    match earlier.missed_by(&later).filter(|_| !later.is_empty()) {
+                        Some(lost) => missed.push((new, lost)),
+                        None => is_kept = true,
+                    }
                 }
                 // A new reader may take the place of the old one. Otherwise any remaining reader may.
-                let is_lost = missed.len() == after.len() || missed.iter().any(|it| is_new(it.0));
-                if let Some((_, lost)) = missed.pop().filter(|_| is_lost) {
+                if let Some((_, lost)) = missed.iter().rfind(|(new, _)| !is_kept || is_new(new)) {
                     return Ok(Some(format!(
                         "it would no longer read table '{}' in the same way, and {lost}",
                         old.table

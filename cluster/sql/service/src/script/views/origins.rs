@@ -3,7 +3,7 @@
 //! A build records its *origins*: the offsets at which it starts to read its logs, such as http
 //! tables and Kafka topics. If a new build would start later, it would miss rows that this one has.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use rainstorm_base::format::Format;
@@ -89,6 +89,20 @@ impl Origins {
             splits.insert(table.to_owned(), offset);
         }
         Self([(table.to_owned(), splits)].into())
+    }
+
+    /// Keeps the partitions of the Kafka topics that both have. Returns whether there are any.
+    pub(super) fn keep_common_topics(&mut self, other: &mut Self) -> bool {
+        let topic =
+            |split: &str| split.rsplit_once('-').map_or(split, |(topic, _)| topic).to_owned();
+        let topics = |origins: &Self| -> BTreeSet<_> {
+            origins.splits().map(|(_, split, _)| topic(split)).collect()
+        };
+        let common = &topics(self) & &topics(other);
+        for splits in self.0.values_mut().chain(other.0.values_mut()) {
+            splits.retain(|split, _| common.contains(&topic(split)));
+        }
+        !common.is_empty()
     }
 
     pub(super) fn is_empty(&self) -> bool {

@@ -22,6 +22,7 @@ use rainstorm_timeline::{Definition, HeldView, Timeline};
 
 use super::builds::Build;
 use super::derived_rows::Target;
+use super::indirect_origins::has_fewer_scans;
 use super::origins::Origins;
 use super::stored::StoredBuild;
 use super::{dropped, relation_of_newest};
@@ -96,6 +97,7 @@ struct Candidate {
     repeated: Vec<(String, String)>,
     /// The tables that the original does not read.
     added: Vec<String>,
+    has_fewer_scans: bool,
 }
 
 impl Candidate {
@@ -310,7 +312,12 @@ impl Pipelines {
         })?;
         origins.extend(added);
         if !candidate.added.is_empty() {
-            let lost = self.lost_through_other_views((draft, &origins), catalog, &original.table);
+            let lost = self.lost_through_other_views(
+                (draft, &origins),
+                catalog,
+                &original.table,
+                candidate.has_fewer_scans,
+            );
             if let Some(lost) = Box::pin(lost).await.map_err(unknown)? {
                 return Err(format!("{lost}; {NEW_VIEW}"));
             }
@@ -441,6 +448,7 @@ fn candidate(
             graph
         };
     }
+    let former_name = |table: &str| original.table.input_name_in(original.build, table);
     let is_same_table = |old: &SourceSpec, new: &SourceSpec| {
         let current = |source: &SourceSpec| {
             let relation = ManagedScan::ticked_relation(&source.options)?;
@@ -450,8 +458,7 @@ fn candidate(
             (Some(old), Some(new)) => old == new,
             _ => {
                 old.connector == new.connector
-                    && [new.table.clone(), original.table.input_name_in(original.build, &new.table)]
-                        .contains(&old.table)
+                    && [new.table.clone(), former_name(&new.table)].contains(&old.table)
             }
         }
     };
@@ -478,5 +485,6 @@ fn candidate(
             .map(|(it, cause)| (it.table.clone(), cause.to_owned()))
             .collect(),
         added: added.into_iter().map(|(it, _)| it.table.clone()).collect(),
+        has_fewer_scans: has_fewer_scans(&graph, &original.graph, former_name),
     })
 }
