@@ -147,11 +147,13 @@ def test_a_draft_of_a_topic_is_compared_at_equal_offsets(broker, rainstorm):
         CREATE MATERIALIZED VIEW v FRESHNESS = INTERVAL '5' SECOND AS {SUMS}""")
     api.sql(f"CREATE TABLE twin LIKE t; CREATE MATERIALIZED VIEW moved {FRESH} AS {OVER_TWIN}")
     assert replaced(api, "moved", SUMS) == [[0, 2450], [1, 2500]]
-    other = broker.topic()
+    other, by_name = broker.topic(), broker.address.replace("127.0.0.1", "localhost")
+    assert by_name != broker.address
     api.sql(f"""CREATE TABLE other WITH ('topic' = '{other}') LIKE t;
+        CREATE TABLE by_name WITH ('properties.bootstrap.servers' = '{by_name}') LIKE t;
         CREATE TABLE both_topics WITH ('topic' = '{topic};{other}') LIKE t""")
     administer(broker, "delete_records", TopicPartition(topic, 0, 100))
-    for table in ("twin", "both_topics"):
+    for table in ("twin", "by_name", "both_topics"):
         query = SUMS.replace("FROM t", f"FROM {table}")
         refusal = api.run(f"ALTER MATERIALIZED VIEW v AS {query}").text
         assert f"{table}' from offset 100 of {topic}-0 instead of 0" in refusal

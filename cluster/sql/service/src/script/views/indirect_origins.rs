@@ -22,19 +22,24 @@ struct Reader<'a> {
 /// Where a table's log is. Other tables may read it too.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum Log<'a> {
-    Stored { url: String },
-    Kafka { servers: &'a str },
-    Other { table: &'a str },
+    Stored {
+        url: String,
+    },
+    /// Brokers have many addresses, so only the topics tell two tables apart.
+    Kafka,
+    Other {
+        table: &'a str,
+    },
 }
 
 impl<'a> Log<'a> {
     fn of(table: &'a TableDefinition) -> Self {
         if let Some(managed) = table.managed() {
-            return Self::Stored { url: managed.url().into() };
-        }
-        match table.options.get("properties.bootstrap.servers") {
-            Some(servers) => Self::Kafka { servers },
-            None => Self::Other { table: &table.name },
+            Self::Stored { url: managed.url().into() }
+        } else if table.options.contains_key("properties.bootstrap.servers") {
+            Self::Kafka
+        } else {
+            Self::Other { table: &table.name }
         }
     }
 }
@@ -130,8 +135,7 @@ impl Pipelines {
                     } else {
                         self.origins_of_input(new.view, new.table, [shared, catalog]).await?
                     };
-                    let is_other_kafka_table =
-                        matches!(log, Log::Kafka { .. }) && new.table != old.table;
+                    let is_other_kafka_table = log == Log::Kafka && new.table != old.table;
                     if is_other_kafka_table && !earlier.keep_common_topics(&mut later) {
                         continue;
                     }
