@@ -180,6 +180,11 @@ async fn no_job_continues_in_the_former_directory_of_a_rewritten_table() {
     cluster.sql("DROP TABLE t; CREATE TABLE t (n DOUBLE); INSERT INTO t VALUES (2)").await;
     cluster.output(&from_savepoint).await;
     has_rows("4").await;
+    let has_warned = async || {
+        let log = cluster.output(&["logs", "--job", "k"]).await;
+        log.contains("it has been rewritten or created again").then_some(())
+    };
+    eventually("the job has warned that it reads the table anew", has_warned).await;
 }
 
 #[tokio::test]

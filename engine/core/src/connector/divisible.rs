@@ -6,7 +6,7 @@ use std::sync::Arc;
 
 use async_trait::async_trait;
 
-use super::{Split, SplitReader, SplitState};
+use super::{InputNotes, Split, SplitReader, SplitState};
 use crate::Result;
 
 /// A source whose splits can be cut into *pieces*, which the subtasks of one process read in
@@ -50,6 +50,11 @@ pub trait Watch: Debug + Send + Sync {
     /// Returns whether the last look has left out a file because it may still be written.
     fn has_incomplete_files(&self) -> bool {
         false
+    }
+
+    /// Returns the warnings about the splits that it has found since the last call.
+    fn take_notes(&self) -> InputNotes {
+        InputNotes::default()
     }
 
     /// Reports the position up to which a growing split has been cut, and whether another piece is

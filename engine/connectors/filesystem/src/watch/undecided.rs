@@ -9,6 +9,7 @@ use async_trait::async_trait;
 use object_store::ObjectMeta;
 use rainstorm_core::Result;
 use rainstorm_core::connector::{Split, SplitState, Watch};
+use rainstorm_core::format::notes::InputNotes;
 use rainstorm_table::commit::log::CommitLog;
 use rainstorm_table::commit::names::is_written_by_job;
 use rainstorm_table::options::Options;
@@ -150,6 +151,10 @@ impl Watch for Undecided {
 
     fn follows(&self) -> bool {
         self.chosen.get().is_none_or(|chosen| chosen.follows())
+    }
+
+    fn take_notes(&self) -> InputNotes {
+        self.chosen.get().map_or_default(|chosen| chosen.take_notes())
     }
 
     fn cut(&self, id: &str, position: &str, has_more: bool) {

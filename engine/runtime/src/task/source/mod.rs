@@ -380,6 +380,9 @@ impl SourceDriver {
     /// Finishes a split whose reader has ended, or keeps it open for `stays_open`. A piece is
     /// forgotten, unless it is the last of its split and so stands for the whole.
     fn end(&mut self, index: usize) {
+        if let Some(pool) = &self.pool {
+            self.metrics.batch_tables.note(&self.table, pool.take_notes());
+        }
         let now = self.clock.instant();
         let end = |split: &mut OpenSplit| {
             let piece = self.pool.as_ref().zip(split.piece_of.take());

@@ -181,6 +181,12 @@ impl KnownFiles {
         self.shards.iter().map(|(_, cursor)| cursor.as_ref().map_or(0, |it| it.next_in(end)))
     }
 
+    /// Returns whether it has read commits of another log than the one that ends at `end`.
+    pub(super) fn has_read_other_log(&self, end: &Cursor) -> bool {
+        let mut cursors = self.shards.iter().filter_map(|(_, cursor)| cursor.as_ref());
+        cursors.any(|cursor| cursor.next_in(end) < cursor.next)
+    }
+
     /// Returns whether this worker has to read every file of the commits from `commit` on.
     pub(super) fn lacks_all_from(&self, commit: u64, end: &Cursor) -> bool {
         let has_all = self.shards.iter().all(|(shard, _)| shard.of == self.shards.len() as u64);

@@ -12,6 +12,7 @@ use std::time::Duration;
 use async_trait::async_trait;
 use object_store::ObjectMeta;
 use rainstorm_core::connector::{Split, SplitState, Watch};
+use rainstorm_core::format::notes::{InputNotes, Note};
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::sync::lock;
 use rainstorm_core::time::{ClockRef, Instant, TimestampMs};
@@ -172,6 +173,19 @@ struct State {
     has_incomplete: bool,
     /// How far the last poll has read the commit log, until its splits are added.
     reached: Option<Cursor>,
+    notes: InputNotes,
+}
+
+impl State {
+    /// Records how far a poll has read the commit log, and warns if that log has replaced another.
+    fn reach(&mut self, end: Cursor) {
+        if self.known.has_read_other_log(&end) {
+            let text = "it has been rewritten or created again, so the job reads it from the \
+                        beginning and may repeat rows";
+            self.notes.add("another log".to_owned(), Note::Warning(text.to_owned()));
+        }
+        self.reached = Some(end);
+    }
 }
 
 impl std::fmt::Debug for DirectoryMonitor {
@@ -196,6 +210,7 @@ impl DirectoryMonitor {
             has_looked: false,
             has_incomplete: false,
             reached: None,
+            notes: InputNotes::default(),
         };
         Ok(Self { root, poller, last_removal: None, state: Mutex::new(state) })
     }
@@ -284,7 +299,7 @@ impl DirectoryMonitor {
         let (splits, reached) = Unread::new(&self.root, &known).find(log).await?;
         check_removal(&self.root, log, self.last_removal)?;
         let state = &mut *lock(&self.state);
-        state.reached = Some(reached);
+        state.reach(reached);
         state.seen.clear();
         Ok(splits)
     }
@@ -305,7 +320,8 @@ impl DirectoryMonitor {
         let (splits, reached) = unread.find(&mut log).await?;
         selection.remove_logged(&log, listed);
         let state = &mut *lock(&self.state);
-        (state.reached, state.selection) = (Some(reached), Some((selection, log)));
+        state.reach(reached);
+        state.selection = Some((selection, log));
         Ok(Some(splits))
     }
 
@@ -409,6 +425,10 @@ impl Watch for DirectoryMonitor {
 
     fn has_incomplete_files(&self) -> bool {
         lock(&self.state).has_incomplete
+    }
+
+    fn take_notes(&self) -> InputNotes {
+        std::mem::take(&mut lock(&self.state).notes)
     }
 
     fn cut(&self, _id: &str, _position: &str, _has_more: bool) {}

@@ -13,6 +13,7 @@ use rainstorm_base::time::ClockRef;
 use rainstorm_core::connector::{
     ConnectorContext, Divisible, PieceSize, Pieces, Source, Split, SplitReader, SplitState, Watch,
 };
+use rainstorm_core::format::notes::InputNotes;
 use rainstorm_core::graph::JobGraph;
 use rainstorm_core::hash::hash_bytes;
 use rainstorm_core::memory::MemoryBudget;
@@ -226,6 +227,11 @@ impl SplitPool {
             }
             Err(error) => state.failed = Some(error),
         }
+    }
+
+    /// Returns the new warnings about the discovered splits.
+    pub(super) fn take_notes(&self) -> InputNotes {
+        self.watch.as_ref().map_or_default(|watch| watch.take_notes())
     }
 
     fn lock(&self) -> MutexGuard<'_, State> {
