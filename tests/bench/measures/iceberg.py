@@ -20,8 +20,8 @@ from .pairs import in_turns, time_ratio
 
 FLINK_JARS = [
     "org.apache.iceberg:iceberg-flink-runtime-2.1:1.11.0",
-    "org.apache.hadoop:hadoop-client-api:3.4.2",
-    "org.apache.hadoop:hadoop-client-runtime:3.4.2",
+    "org.apache.hadoop:hadoop-client-api:3.5.0",
+    "org.apache.hadoop:hadoop-client-runtime:3.5.0",
 ]
 COLUMNS = "id BIGINT, auction BIGINT, price DOUBLE, channel STRING"
 KEYED = f"{COLUMNS}, PRIMARY KEY (id) NOT ENFORCED"
