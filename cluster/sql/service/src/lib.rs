@@ -15,6 +15,7 @@
 //! - `script`: admits a script, runs its steps, and resumes it after a change of leader
 //! - `batch`, [`show`], `rescale`: steps that need no new job
 //! - `direct`: runs small queries, and the parts of queries that indexes answer
+//! - `results`: bounds the memory of queries that begin, and of results that wait for their clients
 //! - `small_views`: which views run with one task per operator
 //! - `upgrade`: continues the views that release 0.2 has built
 //! - `subscription`: sends the rows and the changes of a table or a view
@@ -60,6 +61,7 @@ pub mod planning_threads;
 mod quoting;
 mod replica;
 mod rescale;
+mod results;
 mod script;
 mod secrets;
 #[doc(hidden)]

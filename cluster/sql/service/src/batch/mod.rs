@@ -1,6 +1,5 @@
 //! Batch queries. The leader answers the small ones itself, and [`workers`] the large ones.
 
-mod results;
 mod workers;
 
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -29,12 +28,12 @@ use rainstorm_proto::client::execute_event::Event;
 use rainstorm_proto::client::{Progress, RowsFinished};
 use rainstorm_runtime::batch_query;
 
-use self::results::{ResultMemory, Results};
 use self::workers::OnWorkers;
 pub(crate) use self::workers::QueryWorkers;
 use crate::direct::IndexedRows;
 use crate::events::{Events, Stop, rows_started, send, send_rows, show};
 use crate::quoting::Quoting;
+use crate::results::{ResultMemory, Results};
 use crate::show::analyze::show_plan;
 use crate::statements::{LISTING_DELAY, Listing, Statements};
 
@@ -64,7 +63,7 @@ pub(crate) struct BatchStep<'a> {
 /// Runs batch queries. The engine gives each one its own threads.
 pub(crate) struct BatchQueries {
     statements: Arc<Statements>,
-    results: Results,
+    pub(crate) results: Results,
     pub(crate) workers: Arc<QueryWorkers>,
 }
 

@@ -17,6 +17,7 @@ use rainstorm_timeline::{Definition, Timeline};
 
 use super::{Executor, Limits};
 use crate::own_thread::on_own_thread;
+use crate::results::Results;
 
 /// What indexes have found for the queries of a statement.
 #[derive(Debug, Default)]
@@ -38,6 +39,7 @@ impl IndexedRows {
         timeline: &Arc<Timeline>,
         snapshots: &BTreeMap<String, Snapshot>,
         context: &ConnectorContext,
+        results: &Results,
     ) -> Result<()> {
         let parts = indexed_parts(query, is_shown);
         if parts.is_empty() {
@@ -63,7 +65,8 @@ impl IndexedRows {
             }
             Ok((answers, lines))
         };
-        let (mut answers, lines) = on_own_thread(Box::pin(answer)).await?;
+        // No budget counts the rows while they are read, and they may turn out to be too many.
+        let (mut answers, lines) = results.begin(on_own_thread(Box::pin(answer))).await?;
         let bytes = answers.values().map(row_bytes).sum();
         let memory = Arc::new(MemoryBudget::in_process(NO_JOB_LIMIT)).hold("Index", bytes);
         if let Ok(memory) = memory

@@ -309,11 +309,12 @@ impl ScriptRun {
             }
             return Ok(context);
         };
-        Self::prepare_read(queries, are_shown, (&timeline, read), context).await
+        self.prepare_read(queries, are_shown, (&timeline, read), context).await
     }
 
     /// Like [`prepare_queries`](Self::prepare_queries), for relations that have been read.
     pub(super) async fn prepare_read(
+        &self,
         queries: &mut [&mut Arc<BatchQuery>],
         are_shown: bool,
         (timeline, read): (&Arc<Timeline>, Read),
@@ -330,9 +331,12 @@ impl ScriptRun {
             let rows = read.snapshots.get(scan.options.get("path")?)?;
             (!rows.relation.is_log).then(|| stored_bytes(rows))
         };
-        let mut answered = IndexedRows::default();
+        let (mut answered, results) = (IndexedRows::default(), &self.scripts.batch.results);
         for query in queries.iter_mut() {
-            answered.answer(query, are_shown, timeline, &read.snapshots, &context).boxed().await?;
+            answered
+                .answer(query, are_shown, timeline, &read.snapshots, &context, results)
+                .boxed()
+                .await?;
             in_one_partition_if_small(query, |url| Some(read.snapshots.get(url)?.estimated_rows()));
             **query = Arc::new(with_small_sides_held(query, size_of).map_err(Error::of_query)?);
         }

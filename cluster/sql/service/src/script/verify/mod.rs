@@ -315,13 +315,9 @@ impl ScriptRun {
             expected = self.fired_rows(check, pause).boxed().await?;
         }
         let context = self.scripts.node.connectors.clone();
-        let context = Self::prepare_read(
-            &mut [&mut expected, &mut actual],
-            false,
-            (&timeline, read),
-            context,
-        )
-        .await?;
+        let context = self
+            .prepare_read(&mut [&mut expected, &mut actual], false, (&timeline, read), context)
+            .await?;
         let queries = Queries {
             expected,
             actual,

@@ -32,14 +32,14 @@ const BEGINNING_TIME: Duration = Duration::from_millis(250);
 const HOLDER: &str = "Result";
 
 /// The results of one master.
-pub(super) struct Results {
+pub(crate) struct Results {
     clock: ClockRef,
     beginnings: Semaphore,
     held_bytes: AtomicUsize,
 }
 
 /// The memory of one result.
-pub(super) struct ResultMemory<'a> {
+pub(crate) struct ResultMemory<'a> {
     all: &'a Results,
     sent_bytes: usize,
     /// Set once the result is large.
@@ -47,14 +47,14 @@ pub(super) struct ResultMemory<'a> {
 }
 
 impl Results {
-    pub(super) fn new(clock: &ClockRef) -> Self {
+    pub(crate) fn new(clock: &ClockRef) -> Self {
         let count = ProcessBudget::global().limit_bytes() / LIMIT_BYTES_PER_BEGINNING;
         let beginnings = Semaphore::new(count.clamp(BEGINNING_MIN, Semaphore::MAX_PERMITS));
         Self { clock: Arc::clone(clock), beginnings, held_bytes: AtomicUsize::new(0) }
     }
 
     /// Runs the work that gives a query its first rows, once few others are doing that.
-    pub(super) async fn begin<T>(&self, work: impl Future<Output = T>) -> T {
+    pub(crate) async fn begin<T>(&self, work: impl Future<Output = T>) -> T {
         let turn = self.beginnings.acquire().await;
         let mut work = std::pin::pin!(work);
         tokio::select! {
@@ -65,14 +65,14 @@ impl Results {
         work.await
     }
 
-    pub(super) fn open(&self) -> ResultMemory<'_> {
+    pub(crate) fn open(&self) -> ResultMemory<'_> {
         ResultMemory { all: self, sent_bytes: 0, budget: None }
     }
 }
 
 impl ResultMemory<'_> {
     /// Counts a batch that is about to be sent. A result that is alone is never refused.
-    pub(super) fn count(&mut self, rows: &RecordBatch) -> Result<(), Stop> {
+    pub(crate) fn count(&mut self, rows: &RecordBatch) -> Result<(), Stop> {
         let bytes = row_bytes(rows);
         self.sent_bytes += bytes;
         if self.sent_bytes <= SMALL_BYTES {
