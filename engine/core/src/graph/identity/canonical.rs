@@ -4,9 +4,7 @@
 //! implementation of DataFusion or Arrow, or from the wording of our messages, so these may change
 //! freely.
 
-use std::fmt::Write as _;
-
-use arrow::array::{Array, AsArray};
+use arrow::array::{Array, ArrayData, AsArray};
 use arrow::datatypes::{DataType, Field, IntervalUnit, SchemaRef, TimeUnit};
 use datafusion::common::{JoinType, ScalarValue};
 use datafusion::logical_expr::{Operator, WindowFrame, WindowFrameBound, WindowFrameUnits};
@@ -201,39 +199,62 @@ fn digits(unit: TimeUnit) -> u8 {
 }
 
 fn constant(constant: &ScalarValue) -> String {
-    let written = constant.to_array().map_or_default(|array| value(&array, 0));
-    format!("{} {written}", data_type(&constant.data_type()))
+    let mut text = format!("{} ", data_type(&constant.data_type()));
+    if let Ok(array) = constant.to_array() {
+        write_value(&array, 0, &mut text);
+    }
+    text
 }
 
 /// Writes one value of an array. Numbers and times are their little-endian bytes.
-fn value(array: &dyn Array, row: usize) -> String {
-    let all =
-        |items: &dyn Array| format!("[{}]", terse((0..items.len()).map(|item| value(items, item))));
+fn write_value(array: &dyn Array, row: usize, text: &mut String) {
     match array.data_type() {
-        DataType::Null => "null".to_owned(),
-        _ if array.is_null(row) => "null".to_owned(),
-        DataType::Boolean => array.as_boolean().value(row).to_string(),
-        DataType::Utf8 => quoted(array.as_string::<i32>().value(row)),
-        DataType::LargeUtf8 => quoted(array.as_string::<i64>().value(row)),
-        DataType::Utf8View => quoted(array.as_string_view().value(row)),
-        DataType::Binary => hex(array.as_binary::<i32>().value(row)),
-        DataType::LargeBinary => hex(array.as_binary::<i64>().value(row)),
-        DataType::BinaryView => hex(array.as_binary_view().value(row)),
-        DataType::List(_) => all(&array.as_list::<i32>().value(row)),
-        DataType::LargeList(_) => all(&array.as_list::<i64>().value(row)),
-        DataType::FixedSizeList(..) => all(&array.as_fixed_size_list().value(row)),
-        DataType::Map(..) => all(&array.as_map().value(row)),
+        DataType::Null => text.push_str("null"),
+        _ if array.is_null(row) => text.push_str("null"),
+        DataType::Boolean => text.push_str(&array.as_boolean().value(row).to_string()),
+        DataType::Utf8 => text.push_str(&quoted(array.as_string::<i32>().value(row))),
+        DataType::LargeUtf8 => text.push_str(&quoted(array.as_string::<i64>().value(row))),
+        DataType::Utf8View => text.push_str(&quoted(array.as_string_view().value(row))),
+        DataType::Binary => write_hex(array.as_binary::<i32>().value(row), text),
+        DataType::LargeBinary => write_hex(array.as_binary::<i64>().value(row), text),
+        DataType::BinaryView => write_hex(array.as_binary_view().value(row), text),
+        DataType::List(_) => write_items(&array.as_list::<i32>().value(row), text),
+        DataType::LargeList(_) => write_items(&array.as_list::<i64>().value(row), text),
+        DataType::FixedSizeList(..) => write_items(&array.as_fixed_size_list().value(row), text),
+        DataType::Map(..) => write_items(&array.as_map().value(row), text),
         DataType::Struct(_) => {
-            let fields = array.as_struct().columns().iter();
-            format!("[{}]", terse(fields.map(|field| value(field, row))))
+            let fields = array.as_struct().columns();
+            write_list(fields.len(), text, |field, text| write_value(&fields[field], row, text));
         }
-        kind => {
-            let (data, width) = (array.to_data(), kind.primitive_width().unwrap_or(0));
-            let start = (data.offset() + row) * width;
-            let bytes = data.buffers().first().and_then(|it| it.get(start..start + width));
-            hex(bytes.unwrap_or_default())
-        }
+        _ => write_primitive(&array.to_data(), row, text),
     }
+}
+
+/// Writes all values of an array. A constant series can have millions.
+fn write_items(items: &dyn Array, text: &mut String) {
+    let primitives = items.data_type().is_primitive().then(|| items.to_data());
+    write_list(items.len(), text, |row, text| match &primitives {
+        Some(data) if data.is_valid(row) => write_primitive(data, row, text),
+        _ => write_value(items, row, text),
+    });
+}
+
+fn write_list(count: usize, text: &mut String, write: impl Fn(usize, &mut String)) {
+    text.push('[');
+    for index in 0..count {
+        if index > 0 {
+            text.push(',');
+        }
+        write(index, text);
+    }
+    text.push(']');
+}
+
+fn write_primitive(data: &ArrayData, row: usize, text: &mut String) {
+    let width = data.data_type().primitive_width().unwrap_or(0);
+    let start = (data.offset() + row) * width;
+    let bytes = data.buffers().first().and_then(|it| it.get(start..start + width));
+    write_hex(bytes.unwrap_or_default(), text);
 }
 
 /// Prefixes a string with its length, so that no string can imitate the syntax around it.
@@ -241,18 +262,20 @@ fn quoted(text: &str) -> String {
     format!("{}'{text}", text.len())
 }
 
-fn hex(bytes: &[u8]) -> String {
-    bytes.iter().fold(String::new(), |mut text, byte| {
-        let _ = write!(text, "{byte:02x}");
-        text
-    })
+fn write_hex(bytes: &[u8], text: &mut String) {
+    const DIGITS: &[u8; 16] = b"0123456789abcdef";
+    for byte in bytes {
+        text.push(char::from(DIGITS[usize::from(byte >> 4)]));
+        text.push(char::from(DIGITS[usize::from(byte & 15)]));
+    }
 }
 
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
 
-    use arrow::datatypes::Schema;
+    use arrow::array::{ListArray, StructArray};
+    use arrow::datatypes::{Int16Type, Schema};
     use datafusion::physical_expr::expressions::lit;
 
     use super::*;
@@ -276,5 +299,18 @@ mod tests {
         };
         assert_eq!(list("b"), "array[string] [1'a,1'b]");
         assert_eq!(constant(&ScalarValue::Int32(None)), "int32 null");
+    }
+
+    #[test]
+    fn lists_of_numbers_keep_their_nulls_and_offsets() {
+        let rows = [vec![Some(1)], vec![Some(0x1ab), None, Some(-2)], vec![]].map(Some);
+        let lists = ListArray::from_iter_primitive::<Int16Type, _, _>(rows);
+        let list = |row| Arc::new(lists.slice(row, 1));
+        assert_eq!(constant(&ScalarValue::List(list(1))), "array[int16] [ab01,null,feff]");
+        let row = StructArray::try_from(vec![("a", list(0) as _), ("b", list(2) as _)]).unwrap();
+        assert_eq!(
+            constant(&ScalarValue::Struct(Arc::new(row))),
+            "row[1'a:array[int16],1'b:array[int16]] [[0100],[]]"
+        );
     }
 }
