@@ -6,10 +6,8 @@ use rainstorm_catalog::{
     Catalog, EnumDefinition, Namespace, Relation, SequenceDefinition, SequenceOptions, text_sql,
 };
 use rainstorm_core::wording::identifier_sql;
-use rainstorm_parser::syntax::{IndexCommand, Statement, ViewCommand};
 use rainstorm_planner::{Planner, Switched};
 use rainstorm_sql_service::is_migration;
-use sqlparser::ast::Ident;
 
 use super::{Action, Change, Owners, Plan, Step};
 use crate::declaration::{Declaration, Project};
@@ -67,10 +65,11 @@ impl<'a> Comparison<'a> {
         own.plan.base = own.actual.clone();
         own.actual = planner.switch(&own.actual, &own.plan.switch)?.checked()?;
         own.actual.widen_sinks(&own.actual.changes_since(initial));
+        own.compare_indexes(&removed)?;
         for step in std::mem::take(&mut own.later) {
             own.run_after(&step.object, step.sql)?;
         }
-        project.of_kind(Kind::Index).try_for_each(|index| own.create_index(index))?;
+        own.check_indexes()?;
         own.compare_grants()?;
         removed.into_iter().try_for_each(|object| own.drop_after_switch(object))?;
         Ok(Plan { staged: own.staged, result: own.actual, ..own.plan })
@@ -107,12 +106,7 @@ impl<'a> Comparison<'a> {
 
     /// Takes the objects of the project out of the staged catalog, and drops what must go before or with the switch.
     fn unstage(&mut self, removed: &[&Object]) -> Result<()> {
-        let outdated =
-            self.project.of_kind(Kind::Index).filter(|index| self.is_outdated_index(index));
-        let outdated: Vec<_> = outdated.map(|index| &index.object).collect();
-        for index in removed.iter().chain(&outdated).filter(|object| object.kind == Kind::Index) {
-            self.run_before(index, self.drop_statement(index))?;
-        }
+        self.drop_early_indexes(removed)?;
         self.staged = self.actual.clone();
         let declared = self.project.declarations.iter().map(|declaration| &declaration.object);
         for object in declared.chain(removed.iter().copied()) {
@@ -251,42 +245,6 @@ impl<'a> Comparison<'a> {
         Ok(Change::altered(vec!["its options change".to_owned()]))
     }
 
-    /// Returns whether a declared index exists with another definition.
-    fn is_outdated_index(&self, declaration: &Declaration) -> bool {
-        let Statement::Materialized(command) = &declaration.statement else { return false };
-        let ViewCommand::Index(IndexCommand::Create { relation, index }) = &**command else {
-            return false;
-        };
-        let Some((table, present)) = index_named(self.initial, &declaration.object.name) else {
-            return false;
-        };
-        let are_same = |declared: &[Ident], stored: &[String]| {
-            declared.len() == stored.len()
-                && declared
-                    .iter()
-                    .zip(stored)
-                    .all(|(one, other)| one.value.eq_ignore_ascii_case(other))
-        };
-        self.initial.declared(Namespace::Relation, &relation.value) != Some(&table.name)
-            || index.unique != present.unique
-            || !are_same(&index.columns, &present.columns)
-            || !are_same(&index.included, &present.included)
-    }
-
-    fn create_index(&mut self, Declaration { object, place, .. }: &Declaration) -> Result<()> {
-        let mut change = Change::default();
-        if !object.is_in(&self.actual) {
-            self.run_after(object, place.sql())?;
-            change.action =
-                if object.is_in(self.initial) { Action::Rebuilt } else { Action::Created };
-            change
-                .reasons
-                .extend(object.is_in(self.initial).then(|| "its definition changes".to_owned()));
-        }
-        self.plan.changes.insert(object.clone(), change);
-        Ok(())
-    }
-
     fn drop_after_switch(&mut self, object: &Object) -> Result<()> {
         let has_rows = || {
             self.initial.exact_table(&object.name).is_some_and(|table| table.managed().is_some())
@@ -315,7 +273,7 @@ impl<'a> Comparison<'a> {
         Ok(())
     }
 
-    fn drop_statement(&self, object: &Object) -> Sql {
+    pub(super) fn drop_statement(&self, object: &Object) -> Sql {
         let text =
             format!("DROP {} {}", object.kind.name().to_uppercase(), identifier_sql(&object.name));
         Sql::new(text, &self.project.settings)
@@ -337,7 +295,7 @@ impl<'a> Comparison<'a> {
     }
 
     /// Applies a step to the actual catalog, and notes a table that no job may write during it.
-    fn assume(&mut self, object: &Object, sql: &Sql) -> Result<()> {
+    pub(super) fn assume(&mut self, object: &Object, sql: &Sql) -> Result<()> {
         let (after, steps) = sql.plan(&self.actual, self.planner)?;
         let checked = match object.kind {
             Kind::Table if steps.iter().any(is_migration) || !object.is_in(&after) => {

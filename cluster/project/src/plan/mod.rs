@@ -5,12 +5,13 @@
 //! plan fails where applying it would.
 //!
 //! - `comparison`: the order of the work, and the objects without rules of their own
-//! - `tables`, `sources`, `views`, `sinks`, `grants`, `jobs`: the rules for those kinds
+//! - `tables`, `sources`, `views`, `indexes`, `sinks`, `grants`, `jobs`: the rules for those kinds
 //! - `mirror_files`: the declarations of mirrored tables for tests
 //! - `owners`: which project an object belongs to
 
 mod comparison;
 mod grants;
+mod indexes;
 mod jobs;
 mod mirror_files;
 mod owners;

@@ -86,6 +86,14 @@ impl Comparison<'_> {
             change.reasons.push(reason);
             losses.extend(loss);
         };
+        // Another constraint or an index may take its place, which must exist first.
+        let kept = constraint_clauses(wanted);
+        for name in constraint_clauses(&table).keys().filter(|name| !kept.contains_key(*name)) {
+            let (table, constraint) = (identifier_sql(&object.name), identifier_sql(name));
+            let sql = format!("ALTER TABLE {table} DROP CONSTRAINT {constraint}");
+            self.later.push(Step { object: object.clone(), sql: place.derived(sql) });
+            change.reasons.push(format!("constraint '{name}' is dropped"));
+        }
         let mut staged = TableDefinition::clone(&table);
         for column in
             table.columns.iter().filter(|column| column_named(wanted, &column.name).is_none())
@@ -112,6 +120,19 @@ impl Comparison<'_> {
 
 fn column_named<'a>(table: &'a TableDefinition, name: &str) -> Option<&'a Column> {
     table.columns.iter().find(|column| column.name == name)
+}
+
+/// Returns the clauses of a table's constraints by their names, without its primary key.
+fn constraint_clauses(table: &TableDefinition) -> BTreeMap<String, String> {
+    let checks = table.constraints.checks.iter().map(|(name, condition)| {
+        (name.clone(), format!("CONSTRAINT {} CHECK ({condition})", identifier_sql(name)))
+    });
+    let is_key = |name: &String| {
+        table
+            .unique_indexes()
+            .any(|index| index.name == *name && index.columns == table.added_key())
+    };
+    table.added_constraints().into_iter().filter(|(name, _)| !is_key(name)).chain(checks).collect()
 }
 
 fn are_same(one: Option<&String>, other: Option<&String>) -> bool {
@@ -149,7 +170,7 @@ impl<'a> Pair<'a> {
         Edit { reason, sql: Some(sql), loss: None }
     }
 
-    /// Returns all differences but the columns that are to be dropped.
+    /// Returns all differences but the columns and constraints that are to be dropped.
     fn edits(&self) -> Vec<Edit> {
         let Self { present, wanted, .. } = self;
         let key = |table: &TableDefinition| table.key().to_vec();
@@ -283,43 +304,31 @@ impl<'a> Pair<'a> {
         edits
     }
 
-    fn edits_of_constraints(&self) -> Vec<Edit> {
-        let clauses = |table: &TableDefinition| -> BTreeMap<String, String> {
-            let checks = table.constraints.checks.iter().map(|(name, condition)| {
-                (name.clone(), format!("CONSTRAINT {} CHECK ({condition})", identifier_sql(name)))
-            });
-            let is_key = |name: &String| {
-                table
-                    .unique_indexes()
-                    .any(|index| index.name == *name && index.columns == table.added_key())
-            };
-            table
-                .added_constraints()
-                .into_iter()
-                .filter(|(name, _)| !is_key(name))
-                .chain(checks)
-                .collect()
-        };
-        let [old, new] = [self.present, self.wanted].map(clauses);
-        let dropped = old.iter().filter(|(name, clause)| !are_same(Some(clause), new.get(*name)));
-        let dropped = dropped.map(|(name, _)| {
-            self.alter(
-                format!("constraint '{name}' is dropped"),
-                &format!("DROP CONSTRAINT {}", identifier_sql(name)),
-            )
-        });
-        let added =
-            new.iter().filter(|(name, _)| !old.contains_key(*name)).map(|(name, clause)| {
-                let mut options = self.create.options.iter();
-                let written = options
-                    .find(|option| option.check_name(&self.wanted.name).as_ref() == Some(name));
-                let clause = written.map_or_else(
-                    || clause.clone(),
-                    |check| format!("CONSTRAINT {} CHECK ({})", identifier_sql(name), check.value),
-                );
-                self.alter(format!("constraint '{name}' is added"), &format!("ADD {clause}"))
-            });
-        dropped.chain(added).collect()
+    /// Adds and replaces constraints in one statement, so that the old ones stay if a row violates a new one.
+    fn edits_of_constraints(&self) -> Option<Edit> {
+        let [old, new] = [self.present, self.wanted].map(constraint_clauses);
+        let (mut reasons, mut drops, mut additions) = (Vec::new(), Vec::new(), Vec::new());
+        for (name, clause) in &new {
+            if are_same(old.get(name), Some(clause)) {
+                continue;
+            }
+            if old.contains_key(name) {
+                reasons.push(format!("constraint '{name}' changes"));
+                drops.push(format!("DROP CONSTRAINT {}", identifier_sql(name)));
+            } else {
+                reasons.push(format!("constraint '{name}' is added"));
+            }
+            let mut options = self.create.options.iter();
+            let written =
+                options.find(|option| option.check_name(&self.wanted.name).as_ref() == Some(name));
+            let clause = written.map_or_else(
+                || clause.clone(),
+                |check| format!("CONSTRAINT {} CHECK ({})", identifier_sql(name), check.value),
+            );
+            additions.push(format!("ADD {clause}"));
+        }
+        let actions = [drops, additions].concat().join(", ");
+        (!reasons.is_empty()).then(|| self.alter(reasons.join(", "), &actions))
     }
 
     fn edits_of_options(&self) -> Option<Edit> {

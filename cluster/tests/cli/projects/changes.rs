@@ -256,3 +256,47 @@ async fn a_sink_that_only_appends_continues_only_if_no_row_can_change() {
     write_project(&cluster, "p", &[("a.sql", &first.replace("n + 1", "n + 3"))]);
     refuses(&cluster, &["apply", "p"], "--allow-loss k").await;
 }
+
+#[tokio::test]
+async fn a_table_keeps_its_old_rule_if_a_row_violates_the_new_one() {
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    let project = |constraints: &str, index: &str| {
+        format!("CREATE TABLE Rules (Aa INT, Bb INT, Cc INT{constraints}); {index}")
+    };
+    let index = "CREATE UNIQUE INDEX Once ON rules (aa);";
+    let old = ", CONSTRAINT positive CHECK (bb > 0), UNIQUE (cc)";
+    change(&cluster, &project(old, index), &[], &[("Once", "created"), ("Rules", "created")]).await;
+    cluster.sql("INSERT INTO rules VALUES (1, 1, 1), (2, 1, 2)").await;
+    let failing = "CREATE MATERIALIZED VIEW v AS SELECT 1 / (aa - 1) AS n FROM rules;";
+    let edits = [
+        (project(&old.replace("> 0", "> 1"), index), "violates check"),
+        (
+            project(&old.replace("positive CHECK (bb > 0", "large CHECK (bb > 1"), index),
+            "violates check",
+        ),
+        (project(&old.replace("(cc)", "(bb)"), index), "several rows"),
+        (project(old, &index.replace("(aa)", "(bb)")), "several rows"),
+        (project("", "CREATE UNIQUE INDEX other ON rules (bb);"), "several rows"),
+        (project("", failing), "zero"),
+    ];
+    for (text, cause) in edits {
+        write_project(&cluster, "p", &[("a.sql", &text)]);
+        refuses(&cluster, &["apply", "p"], cause).await;
+        for row in ["1, 9, 9", "9, 0, 9", "9, 9, 1"] {
+            let insert = format!("INSERT INTO rules VALUES ({row})");
+            refuses(&cluster, &["sql", "-c", &insert], "violates").await;
+        }
+    }
+
+    let view = "CREATE MATERIALIZED VIEW v AS SELECT * FROM rules;";
+    let wider = index.replace("(aa)", "(aa, bb) INCLUDE (cc)") + view;
+    let expected = [("Once", "rebuilt"), ("Rules", "altered"), ("v", "created")];
+    change(&cluster, &project(&old.replace("> 0", "> -1"), &wider), &[], &expected).await;
+    cluster.sql("INSERT INTO rules VALUES (1, 0, 3)").await;
+    refuses(&cluster, &["sql", "-c", "INSERT INTO rules VALUES (1, 0, 4)"], "'Once'").await;
+
+    let expected = [("Once", "dropped"), ("Rules", "altered"), ("v", "state-kept")];
+    let narrow = format!("CREATE TABLE Rules (Aa INT); {view}");
+    change(&cluster, &narrow, &["--allow-loss", "rules"], &expected).await;
+    assert_eq!(cluster.sql("SELECT * FROM v ORDER BY aa").await, ["1", "1", "2"]);
+}
