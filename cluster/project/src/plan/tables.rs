@@ -264,7 +264,9 @@ impl<'a> Pair<'a> {
             table.enum_type_of(name).map_or_else(|| column.exact_type_sql(), identifier_sql)
         };
         if !new.is_computed() && type_in(present, old) != type_in(wanted, new) {
-            let may_lose = present.managed().is_some() && !old.is_narrower_than(new);
+            let may_lose = present.managed().is_some()
+                && !old.is_narrower_than(new)
+                && !old.keeps_values_as(new);
             let loss =
                 may_lose.then(|| format!("what the new type of column '{name}' cannot hold"));
             let mut edit =

@@ -300,3 +300,16 @@ async fn a_table_keeps_its_old_rule_if_a_row_violates_the_new_one() {
     change(&cluster, &narrow, &["--allow-loss", "rules"], &expected).await;
     assert_eq!(cluster.sql("SELECT * FROM v ORDER BY aa").await, ["1", "1", "2"]);
 }
+
+#[tokio::test]
+async fn a_longer_string_type_loses_nothing() {
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    let project = |declared: &str| {
+        format!("SET 'table.sql-dialect' = 'postgres'; CREATE TABLE t (s {declared});")
+    };
+    change(&cluster, &project("varchar(3)"), &[], &[("t", "created")]).await;
+    change(&cluster, &project("varchar(9)"), &[], &[("t", "altered")]).await;
+    change(&cluster, &project("text"), &[], &[("t", "altered")]).await;
+    write_project(&cluster, "p", &[("a.sql", &project("varchar(3)"))]);
+    refuses(&cluster, &["apply", "p"], "--allow-loss t").await;
+}

@@ -396,6 +396,19 @@ impl Column {
             || self.data_type == other.data_type && has_more_digits
     }
 
+    /// Returns whether each of its stored values is one of the type of `new` too, with the same meaning.
+    #[doc(hidden)]
+    pub fn keeps_values_as(&self, new: &Self) -> bool {
+        let length = |column: &Self| column.sql_type.length();
+        let is_wider = length(new).is_none_or(|new| length(self).is_some_and(|old| old <= new));
+        let keeps_strings = match (&self.sql_type, &new.sql_type) {
+            (SqlType::Bpchar(Some(_)), SqlType::Bpchar(Some(_))) => true,
+            (SqlType::Bpchar(None), _) | (_, SqlType::Bpchar(_)) => false,
+            (old, new) => old.is_text() && new.is_text(),
+        };
+        self.exact_type_sql() == new.exact_type_sql() || (keeps_strings && is_wider)
+    }
+
     /// Returns its type as DESCRIBE and messages show it.
     pub fn type_sql(&self) -> String {
         self.sql_type.sql(&self.data_type)

@@ -246,7 +246,7 @@ impl Migration<'_> {
         let is_parquet = self.table.options.get("format").is_some_and(|format| format == "parquet");
         let can_widen =
             is_parquet && !self.table.partitioned_by.iter().any(|column| column == name);
-        if (keeps_values(&old, &new) || can_widen && old.is_narrower_than(&new))
+        if (old.keeps_values_as(&new) || can_widen && old.is_narrower_than(&new))
             && keeps_labels
             && !loses_order
             && using.is_none_or(|using| is_plain_cast(using, &new))
@@ -258,18 +258,6 @@ impl Migration<'_> {
         }
         Ok(self.needs_rewrite(&format!("this change of the type of column '{name}'"))?)
     }
-}
-
-/// Returns whether each stored value of a column is one of its new type too, with the same meaning.
-fn keeps_values(old: &Column, new: &Column) -> bool {
-    let length = |column: &Column| column.sql_type.length();
-    let is_wider = length(new).is_none_or(|new| length(old).is_some_and(|old| old <= new));
-    let keeps_strings = match (&old.sql_type, &new.sql_type) {
-        (SqlType::Bpchar(Some(_)), SqlType::Bpchar(Some(_))) => true,
-        (SqlType::Bpchar(None), _) | (_, SqlType::Bpchar(_)) => false,
-        (old, new) => old.is_text() && new.is_text(),
-    };
-    old.exact_type_sql() == new.exact_type_sql() || (keeps_strings && is_wider)
 }
 
 /// Returns whether an expression is a column, or its cast to its new type.
