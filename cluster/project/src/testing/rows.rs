@@ -54,29 +54,41 @@ fn texts(values: &ArrayRef, to: &DataType) -> Result<Vec<String>, ArrowError> {
         cast_with_options(values, to, &CastOptions { safe: false, ..CastOptions::default() })
     };
     let own = formatted(values)?;
-    if values.data_type() == to {
+    let from = values.data_type();
+    let mixes_truth_and_number =
+        [from, to].contains(&&DataType::Boolean) && (from.is_numeric() || to.is_numeric());
+    if from == to || mixes_truth_and_number {
         return Ok(own);
     }
-    let exact =
-        if values.data_type().is_string() { finest(to) } else { values.data_type().clone() };
-    let exactly = |value: &dyn Array| convert(value, &exact).and_then(|it| formatted(&it)).ok();
+    let exact_types = if from.is_string() { finest(to) } else { vec![from.clone()] };
+    let exactly = |value: &dyn Array, exact: &DataType| {
+        convert(value, exact).and_then(|it| formatted(&it)).ok()
+    };
     let converted = |(row, own): (usize, String)| {
         let given = values.slice(row, 1);
         let Ok(value) = convert(&given, to) else { return Ok(own) };
-        let is_exact = exactly(&given).zip(exactly(&value)).is_none_or(|(one, other)| one == other);
+        let is_exact = exact_types.iter().all(|exact| {
+            let both = exactly(&given, exact).zip(exactly(&value, exact));
+            both.is_none_or(|(one, other)| one == other)
+        });
         Ok(if is_exact { formatted(&value)?.swap_remove(0) } else { own })
     };
     own.into_iter().enumerate().map(converted).collect()
 }
 
-/// Returns a type that keeps the digits which the cast of a string to this type would drop.
-fn finest(data_type: &DataType) -> DataType {
+/// Returns types that keep the digits which the cast of a string to this type would drop.
+fn finest(data_type: &DataType) -> Vec<DataType> {
+    // Nanoseconds reach only from the year 1677 to 2262.
+    let timestamps = |zone: Option<_>| {
+        let units = [TimeUnit::Microsecond, TimeUnit::Nanosecond];
+        units.map(|unit| DataType::Timestamp(unit, zone.clone())).to_vec()
+    };
     match data_type {
-        DataType::Timestamp(_, zone) => DataType::Timestamp(TimeUnit::Microsecond, zone.clone()),
-        DataType::Date32 => DataType::Timestamp(TimeUnit::Microsecond, None),
-        DataType::Time32(_) | DataType::Time64(_) => DataType::Time64(TimeUnit::Nanosecond),
-        DataType::Decimal128(..) => DataType::Decimal256(76, 38),
-        other => other.clone(),
+        DataType::Timestamp(_, zone) => timestamps(zone.clone()),
+        DataType::Date32 => timestamps(None),
+        DataType::Time32(_) | DataType::Time64(_) => vec![DataType::Time64(TimeUnit::Nanosecond)],
+        DataType::Decimal128(..) => vec![DataType::Decimal256(76, 38)],
+        other => vec![other.clone()],
     }
 }
 

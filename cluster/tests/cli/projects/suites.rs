@@ -92,18 +92,21 @@ async fn a_test_that_would_differ_from_a_cluster_fails() {
 }
 
 #[tokio::test]
-async fn an_expected_string_is_not_rounded_to_the_type_of_its_column() {
+async fn an_expected_value_is_not_rounded_to_the_type_of_its_column() {
     let cluster = Cluster::new(program);
-    let project = "CREATE TABLE t (price DECIMAL(6, 2), day DATE, at TIME(3));";
-    let tests = "GIVEN t VALUES (1.25, '2020-01-01', '10:00:00');
-        TEST 'equal'; EXPECT t VALUES ('1.250', '2020-01-01 00:00:00', '10:00:00.0000');
+    let project =
+        "CREATE TABLE t (price DECIMAL(6, 2), day DATE, at TIME(3), ts TIMESTAMP(6), n INT);";
+    let tests = "GIVEN t VALUES (1.25, '2020-01-01', '10:00:00', '2020-01-01 10:00:00.123456', 1);
+        TEST 'equal'; EXPECT t VALUES ('1.250', '2020-01-01 00:00:00', '10:00:00.0000', '2020-01-01 10:00:00.1234560', 1);
         TEST 'price'; EXPECT t (price) VALUES ('1.254');
         TEST 'day'; EXPECT t (day) VALUES ('2020-01-01 10:00:00');
-        TEST 'at'; EXPECT t (at) VALUES ('10:00:00.0004');";
+        TEST 'at'; EXPECT t (at) VALUES ('10:00:00.0004');
+        TEST 'ts'; EXPECT t (ts) VALUES ('2020-01-01 10:00:00.1234561');
+        TEST 'n'; EXPECT t (n) VALUES (TRUE);";
     write_project(&cluster, "p", &[("a.sql", project), ("a.test.sql", tests)]);
     let ran = cluster.run(["test", "p"]).await;
     for part in ["('1.254')", "('2020-01-01 10:00:00')", "('10:00:00.0004')"] {
         assert!(ran.stdout.contains(&format!("missing {part}")), "{}{}", ran.stdout, ran.stderr);
     }
-    assert!(ran.stdout.ends_with("1 passed, 3 failed\n"), "{}", ran.stdout);
+    assert!(ran.stdout.ends_with("1 passed, 5 failed\n"), "{}", ran.stdout);
 }
