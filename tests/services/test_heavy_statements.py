@@ -19,7 +19,7 @@ pytestmark = pytest.mark.long
 LIMIT_MB = 256
 DOCUMENTS, DOCUMENT_BYTES = 2048 if IS_LONG else 1536, 400_000
 EVENTS = 2_000_000 if IS_LONG else 20_000
-STALLED_CLIENTS = 30
+STALLED_CLIENTS = 60
 
 # These must finish, each with this first value.
 FINISHING = {
