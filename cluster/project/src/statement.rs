@@ -1,6 +1,7 @@
 //! The statements of a file, each with its place and with the settings that the file has made before it.
 
 use std::collections::BTreeMap;
+use std::fmt::Write as _;
 use std::ops::Range;
 use std::path::Path;
 use std::sync::Arc;
@@ -17,6 +18,7 @@ use rainstorm_planner::steps::Script;
 use rainstorm_planner::steps::Step;
 use rainstorm_proto::client::ExecuteRequest;
 use rainstorm_proto::current::projects::{ProjectFile, ProjectRequest};
+use rainstorm_sql_service::dialects::DIALECT;
 use sqlparser::tokenizer::Token;
 
 use crate::problem::{Problems, Result};
@@ -162,6 +164,23 @@ impl Located {
             is_verbatim: false,
             settings: self.settings.clone(),
         }
+    }
+
+    /// Returns SQL that stands for the statement, and runs others in one transaction, each in its own dialect.
+    pub(crate) fn transaction<'a>(
+        &self,
+        statements: impl IntoIterator<Item = &'a Sql>,
+    ) -> Result<Sql> {
+        let mut text = "BEGIN;".to_owned();
+        for Sql { text: statement, settings, .. } in statements {
+            let dialect = settings.changed().find(|(key, _)| *key == DIALECT);
+            let dialect = dialect.map_or("default", |(_, name)| name);
+            // A statement may end with a comment. Writing into a string does not fail.
+            let _ = write!(text, "SET '{DIALECT}' = '{dialect}'; {statement}\n;");
+        }
+        // Only this dialect has BEGIN and COMMIT.
+        self.derived(format!("{text} SET '{DIALECT}' = 'postgres'; COMMIT"))
+            .with_setting(DIALECT, "postgres")
     }
 
     /// Returns an error at the beginning of the statement.

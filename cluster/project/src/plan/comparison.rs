@@ -65,11 +65,10 @@ impl<'a> Comparison<'a> {
         own.plan.base = own.actual.clone();
         own.actual = planner.switch(&own.actual, &own.plan.switch)?.checked()?;
         own.actual.widen_sinks(&own.actual.changes_since(initial));
-        own.compare_indexes(&removed)?;
         for step in std::mem::take(&mut own.later) {
             own.run_after(&step.object, step.sql)?;
         }
-        own.check_indexes()?;
+        own.compare_indexes()?;
         own.compare_grants()?;
         removed.into_iter().try_for_each(|object| own.drop_after_switch(object))?;
         Ok(Plan { staged: own.staged, result: own.actual, ..own.plan })
@@ -106,7 +105,7 @@ impl<'a> Comparison<'a> {
 
     /// Takes the objects of the project out of the staged catalog, and drops what must go before or with the switch.
     fn unstage(&mut self, removed: &[&Object]) -> Result<()> {
-        self.drop_early_indexes(removed)?;
+        self.drop_indexes_of_derived()?;
         self.staged = self.actual.clone();
         let declared = self.project.declarations.iter().map(|declaration| &declaration.object);
         for object in declared.chain(removed.iter().copied()) {
@@ -297,8 +296,15 @@ impl<'a> Comparison<'a> {
     /// Applies a step to the actual catalog, and notes a table that no job may write during it.
     pub(super) fn assume(&mut self, object: &Object, sql: &Sql) -> Result<()> {
         let (after, steps) = sql.plan(&self.actual, self.planner)?;
+        let unique_count = |catalog: &Catalog| {
+            catalog.exact_table(&object.name).map(|table| table.unique_indexes().count())
+        };
         let checked = match object.kind {
-            Kind::Table if steps.iter().any(is_migration) || !object.is_in(&after) => {
+            Kind::Table
+                if steps.iter().any(is_migration)
+                    || !object.is_in(&after)
+                    || unique_count(&after) > unique_count(&self.actual) =>
+            {
                 Some(&object.name)
             }
             Kind::Index => index_named(&after, &object.name)

@@ -1,10 +1,9 @@
-//! Compares indexes. An ordinary table keeps its old ones until the new ones exist, so that a failure never leaves
-//! it open to duplicates.
+//! Compares indexes. If a declared table changes or loses an index, all its indexes change with it.
 
-use rainstorm_catalog::{Index, Namespace, TableDefinition};
-use rainstorm_core::wording::identifier_sql;
+use std::collections::BTreeSet;
+
+use rainstorm_catalog::{Catalog, Namespace};
 use rainstorm_parser::syntax::{IndexCommand, Statement, ViewCommand};
-use rainstorm_sql_service::dialects::DIALECT;
 use sqlparser::ast::Ident;
 
 use super::comparison::Comparison;
@@ -14,104 +13,106 @@ use crate::object::{Kind, Object, index_named};
 use crate::problem::Result;
 
 impl Comparison<'_> {
-    /// Drops the changed and `removed` indexes of views and mirrored tables, whose new versions may not fit them.
-    pub(super) fn drop_early_indexes(&mut self, removed: &[&Object]) -> Result<()> {
-        let outdated =
-            self.project.of_kind(Kind::Index).filter(|index| self.is_outdated_index(index));
-        let outdated: Vec<_> = outdated.map(|index| &index.object).collect();
-        for index in removed.iter().chain(&outdated).filter(|object| object.kind == Kind::Index) {
-            let table = index_named(self.initial, &index.name).map(|(table, _)| table);
+    /// Lists the project's indexes that go or change and have not been dropped, each with the name of its relation.
+    fn obsolete_indexes(&self) -> Vec<(Object, String)> {
+        let indexes = self.owners.own.iter().chain(&self.plan.objects);
+        let indexes: BTreeSet<_> = indexes.filter(|object| object.kind == Kind::Index).collect();
+        let obsolete = |object: &Object| {
+            let (table, _) = index_named(&self.actual, &object.name)?;
+            let declaration = self.project.declaration(object);
+            declaration
+                .is_none_or(|declaration| is_outdated(declaration, &self.actual))
+                .then(|| (object.clone(), table.name.clone()))
+        };
+        indexes.into_iter().filter_map(obsolete).collect()
+    }
+
+    /// Drops the obsolete indexes of views and mirrored tables, whose new versions may not fit them.
+    pub(super) fn drop_indexes_of_derived(&mut self) -> Result<()> {
+        for (index, relation) in self.obsolete_indexes() {
+            let table = self.actual.exact_table(&relation);
             if table.is_some_and(|it| it.is_materialized_view() || it.generation().is_some()) {
-                self.run_before(index, self.drop_statement(index))?;
+                self.run_before(&index, self.drop_statement(&index))?;
             }
         }
         Ok(())
     }
 
-    /// Creates and replaces indexes after the switch, and then drops the rest of the `removed` ones.
-    pub(super) fn compare_indexes(&mut self, removed: &[&Object]) -> Result<()> {
-        self.project.of_kind(Kind::Index).try_for_each(|index| self.compare_index(index))?;
-        for index in removed {
-            if index.kind == Kind::Index && index.is_in(&self.actual) {
-                self.run_after(index, self.drop_statement(index))?;
+    /// Drops the obsolete indexes of a table, as steps of that table.
+    pub(super) fn drop_indexes_of(&mut self, table: &Object) -> Result<()> {
+        for (index, _) in self.obsolete_indexes().iter().filter(|(_, own)| *own == table.name) {
+            self.run_before(table, self.drop_statement(index))?;
+        }
+        Ok(())
+    }
+
+    /// Creates the missing indexes of a table, as steps of that table.
+    pub(super) fn create_indexes_of(&mut self, table: &Object) -> Result<()> {
+        for index in self.project.of_kind(Kind::Index) {
+            if relation_of(index, &self.actual) == Some(&table.name)
+                && !index.object.is_in(&self.actual)
+            {
+                self.run_before(table, index.place.sql())?;
             }
         }
         Ok(())
     }
 
-    /// Fails if the steps so far have dropped the relation of a declared index.
-    pub(super) fn check_indexes(&self) -> Result<()> {
-        let indexes = self.project.of_kind(Kind::Index);
-        indexes.filter(|index| !index.object.is_in(&self.actual)).try_for_each(|index| {
-            index.place.sql().planned_on(&self.actual, self.planner).map(drop)
-        })
-    }
-
-    fn compare_index(&mut self, declaration: &Declaration) -> Result<()> {
-        let Declaration { object, place, .. } = declaration;
-        if !object.is_in(&self.actual) {
-            self.run_after(object, place.sql())?;
-        } else if self.is_outdated_index(declaration) {
-            self.replace_index(declaration)?;
-        } else {
-            self.plan.changes.insert(object.clone(), Change::default());
-            return Ok(());
+    /// Creates and replaces the remaining indexes after the switch, and then drops the obsolete ones.
+    pub(super) fn compare_indexes(&mut self) -> Result<()> {
+        for declaration in self.project.of_kind(Kind::Index) {
+            let Declaration { object, place, .. } = declaration;
+            if is_outdated(declaration, &self.actual) {
+                let statements = [self.drop_statement(object), place.sql()];
+                statements.iter().try_for_each(|sql| self.assume(object, sql))?;
+                let sql = place.transaction(&statements)?;
+                self.plan.after.push(Step { object: object.clone(), sql });
+            } else if !object.is_in(&self.actual) {
+                self.run_after(object, place.sql())?;
+            }
+            let change = if !object.is_in(self.initial) {
+                Change::new(Action::Created)
+            } else if is_outdated(declaration, self.initial)
+                || self.plan.after.last().is_some_and(|step| step.object == *object)
+            {
+                let reasons = vec!["its definition changes".to_owned()];
+                Change { reasons, ..Change::new(Action::Rebuilt) }
+            } else {
+                Change::default()
+            };
+            self.plan.changes.insert(object.clone(), change);
         }
-        let mut change = Change::new(Action::Created);
-        if object.is_in(self.initial) {
-            change.action = Action::Rebuilt;
-            change.reasons.push("its definition changes".to_owned());
+        for (index, _) in self.obsolete_indexes() {
+            self.run_after(&index, self.drop_statement(&index))?;
         }
-        self.plan.changes.insert(object.clone(), change);
         Ok(())
-    }
-
-    /// Drops and creates an index in one transaction.
-    fn replace_index(&mut self, Declaration { object, place, .. }: &Declaration) -> Result<()> {
-        self.assume(object, &self.drop_statement(object))?;
-        self.assume(object, &place.sql())?;
-        let (table, index) = index_named(&self.actual, &object.name)
-            .ok_or_else(|| place.problem(format!("this statement does not create {object}")))?;
-        // Only this dialect has transactions. It would read the declaration's names in lower case.
-        let name = identifier_sql(&object.name);
-        let text = format!("BEGIN; DROP INDEX {name}; {}; COMMIT", index_sql(table, index));
-        let sql = place.derived(text).with_setting(DIALECT, "postgres")?;
-        self.plan.after.push(Step { object: object.clone(), sql });
-        Ok(())
-    }
-
-    /// Returns whether a declared index exists with another definition.
-    fn is_outdated_index(&self, declaration: &Declaration) -> bool {
-        let Statement::Materialized(command) = &declaration.statement else { return false };
-        let ViewCommand::Index(IndexCommand::Create { relation, index }) = &**command else {
-            return false;
-        };
-        let Some((table, present)) = index_named(self.initial, &declaration.object.name) else {
-            return false;
-        };
-        let are_same = |declared: &[Ident], stored: &[String]| {
-            declared.len() == stored.len()
-                && declared
-                    .iter()
-                    .zip(stored)
-                    .all(|(one, other)| one.value.eq_ignore_ascii_case(other))
-        };
-        self.initial.declared(Namespace::Relation, &relation.value) != Some(&table.name)
-            || index.unique != present.unique
-            || !are_same(&index.columns, &present.columns)
-            || !are_same(&index.included, &present.included)
     }
 }
 
-fn index_sql(table: &TableDefinition, index: &Index) -> String {
-    let list = |columns: &[String]| {
-        columns.iter().map(|column| identifier_sql(column)).collect::<Vec<_>>().join(", ")
+fn command_of(declaration: &Declaration) -> Option<&IndexCommand> {
+    let Statement::Materialized(command) = &declaration.statement else { return None };
+    let ViewCommand::Index(command) = &**command else { return None };
+    Some(command)
+}
+
+/// Returns the exact name of the relation that a declared index is on.
+fn relation_of<'a>(declaration: &Declaration, catalog: &'a Catalog) -> Option<&'a str> {
+    let IndexCommand::Create { relation, .. } = command_of(declaration)? else { return None };
+    catalog.declared(Namespace::Relation, &relation.value)
+}
+
+/// Returns whether a declared index exists with another definition.
+fn is_outdated(declaration: &Declaration, catalog: &Catalog) -> bool {
+    let Some(IndexCommand::Create { index, .. }) = command_of(declaration) else { return false };
+    let Some((table, present)) = index_named(catalog, &declaration.object.name) else {
+        return false;
     };
-    let unique = if index.unique.is_some() { "UNIQUE " } else { "" };
-    let included = match index.included.as_slice() {
-        [] => String::new(),
-        columns => format!(" INCLUDE ({})", list(columns)),
+    let are_same = |declared: &[Ident], stored: &[String]| {
+        declared.len() == stored.len()
+            && declared.iter().zip(stored).all(|(one, other)| one.value.eq_ignore_ascii_case(other))
     };
-    let (name, table) = (identifier_sql(&index.name), identifier_sql(&table.name));
-    format!("CREATE {unique}INDEX {name} ON {table} ({}){included}", list(&index.columns))
+    relation_of(declaration, catalog) != Some(&table.name)
+        || index.unique != present.unique
+        || !are_same(&index.columns, &present.columns)
+        || !are_same(&index.included, &present.included)
 }

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use rainstorm_catalog::{Column, ColumnKind, Relation, TableDefinition, text_sql};
+use rainstorm_catalog::{Catalog, Column, ColumnKind, Relation, TableDefinition, text_sql};
 use rainstorm_core::connector::{CHANGELOG_COLUMN, CHANGELOG_MODE, Connector};
 use rainstorm_core::wording::identifier_sql;
 use rainstorm_parser::syntax::{CreateTable, Statement};
@@ -68,14 +68,19 @@ impl Comparison<'_> {
         let Declaration { object, place, .. } = declaration;
         let mut change = Change::default();
         let mut losses = Vec::new();
-        let table = loop {
-            let present = self.actual.exact_table(&object.name).cloned();
-            let present = present.ok_or_else(|| place.problem(format!("{object} is missing")))?;
+        let table_in = |catalog: &Catalog| {
+            let table = catalog.exact_table(&object.name).cloned();
+            table.ok_or_else(|| place.problem(format!("{object} is missing")))
+        };
+        let (first_step, original) = (self.plan.before.len(), table_in(&self.actual)?);
+        self.drop_indexes_of(object)?;
+        loop {
+            let present = table_in(&self.actual)?;
             // One statement may remove several differences, such as those of a new column.
             let edits = Pair::of(&present, wanted, declaration)?.edits();
             let hardest = edits.iter().position(|edit| edit.sql.is_none()).unwrap_or(0);
             let Some(Edit { reason, sql, loss }) = edits.into_iter().nth(hardest) else {
-                break present;
+                break;
             };
             let Some(sql) = sql.filter(|_| !change.reasons.contains(&reason)) else {
                 return Err(place.problem(format!("cannot alter {object}: {reason}")).with_help(
@@ -85,14 +90,16 @@ impl Comparison<'_> {
             self.run_before(object, place.derived(sql))?;
             change.reasons.push(reason);
             losses.extend(loss);
-        };
-        // Another constraint or an index may take its place, which must exist first.
-        let kept = constraint_clauses(wanted);
-        for name in constraint_clauses(&table).keys().filter(|name| !kept.contains_key(*name)) {
-            let (table, constraint) = (identifier_sql(&object.name), identifier_sql(name));
-            let sql = format!("ALTER TABLE {table} DROP CONSTRAINT {constraint}");
-            self.later.push(Step { object: object.clone(), sql: place.derived(sql) });
-            change.reasons.push(format!("constraint '{name}' is dropped"));
+        }
+        if self.plan.before.len() > first_step {
+            self.create_indexes_of(object)?;
+        }
+        let table = table_in(&self.actual)?;
+        // The old rules must stay if a row violates a new one.
+        if loses_rule(&original, &table) && self.plan.before.len() > first_step + 1 {
+            let steps = self.plan.before.split_off(first_step);
+            let sql = place.transaction(steps.iter().map(|step| &step.sql))?;
+            self.plan.before.push(Step { object: object.clone(), sql });
         }
         let mut staged = TableDefinition::clone(&table);
         for column in
@@ -122,17 +129,13 @@ fn column_named<'a>(table: &'a TableDefinition, name: &str) -> Option<&'a Column
     table.columns.iter().find(|column| column.name == name)
 }
 
-/// Returns the clauses of a table's constraints by their names, without its primary key.
-fn constraint_clauses(table: &TableDefinition) -> BTreeMap<String, String> {
-    let checks = table.constraints.checks.iter().map(|(name, condition)| {
-        (name.clone(), format!("CONSTRAINT {} CHECK ({condition})", identifier_sql(name)))
-    });
-    let is_key = |name: &String| {
-        table
-            .unique_indexes()
-            .any(|index| index.name == *name && index.columns == table.added_key())
-    };
-    table.added_constraints().into_iter().filter(|(name, _)| !is_key(name)).chain(checks).collect()
+/// Returns whether a later definition lacks a CHECK, a unique index or a NOT NULL of a table.
+fn loses_rule(table: &TableDefinition, later: &TableDefinition) -> bool {
+    let mut checks = table.constraints.checks.iter();
+    let is_required = |name: &str| column_named(later, name).is_some_and(|it| later.requires(it));
+    checks.any(|(name, condition)| later.constraints.checks.get(name) != Some(condition))
+        || table.unique_indexes().any(|index| !later.attributes.indexes.contains(index))
+        || table.columns.iter().any(|column| table.requires(column) && !is_required(&column.name))
 }
 
 fn are_same(one: Option<&String>, other: Option<&String>) -> bool {
@@ -170,7 +173,7 @@ impl<'a> Pair<'a> {
         Edit { reason, sql: Some(sql), loss: None }
     }
 
-    /// Returns all differences but the columns and constraints that are to be dropped.
+    /// Returns all differences but the columns that are to be dropped.
     fn edits(&self) -> Vec<Edit> {
         let Self { present, wanted, .. } = self;
         let key = |table: &TableDefinition| table.key().to_vec();
@@ -207,13 +210,16 @@ impl<'a> Pair<'a> {
                 "the order of its columns changes, but a new column can only be the last",
             ));
         }
+        // An old constraint may not fit a new type.
+        let [dropped_constraints, added_constraints] = self.edits_of_constraints();
+        edits.extend(dropped_constraints);
         for column in &wanted.columns {
             match column_named(present, &column.name) {
                 Some(old) => edits.extend(self.edits_of_column(old, column)),
                 None => edits.push(self.addition(column)),
             }
         }
-        edits.extend(self.edits_of_constraints());
+        edits.extend(added_constraints);
         let watermark = wanted.watermark_sql();
         if !are_same(present.watermark_sql().as_ref(), watermark.as_ref()) {
             let verb = if present.watermark.is_some() { "MODIFY" } else { "ADD" };
@@ -306,31 +312,44 @@ impl<'a> Pair<'a> {
         edits
     }
 
-    /// Adds and replaces constraints in one statement, so that the old ones stay if a row violates a new one.
-    fn edits_of_constraints(&self) -> Option<Edit> {
-        let [old, new] = [self.present, self.wanted].map(constraint_clauses);
-        let (mut reasons, mut drops, mut additions) = (Vec::new(), Vec::new(), Vec::new());
-        for (name, clause) in &new {
-            if are_same(old.get(name), Some(clause)) {
-                continue;
-            }
-            if old.contains_key(name) {
-                reasons.push(format!("constraint '{name}' changes"));
-                drops.push(format!("DROP CONSTRAINT {}", identifier_sql(name)));
-            } else {
-                reasons.push(format!("constraint '{name}' is added"));
-            }
-            let mut options = self.create.options.iter();
-            let written =
-                options.find(|option| option.check_name(&self.wanted.name).as_ref() == Some(name));
-            let clause = written.map_or_else(
-                || clause.clone(),
-                |check| format!("CONSTRAINT {} CHECK ({})", identifier_sql(name), check.value),
-            );
-            additions.push(format!("ADD {clause}"));
-        }
-        let actions = [drops, additions].concat().join(", ");
-        (!reasons.is_empty()).then(|| self.alter(reasons.join(", "), &actions))
+    /// Returns the edits that drop constraints, and those that add them.
+    fn edits_of_constraints(&self) -> [Vec<Edit>; 2] {
+        let clauses = |table: &TableDefinition| -> BTreeMap<String, String> {
+            let checks = table.constraints.checks.iter().map(|(name, condition)| {
+                (name.clone(), format!("CONSTRAINT {} CHECK ({condition})", identifier_sql(name)))
+            });
+            let is_key = |name: &String| {
+                table
+                    .unique_indexes()
+                    .any(|index| index.name == *name && index.columns == table.added_key())
+            };
+            table
+                .added_constraints()
+                .into_iter()
+                .filter(|(name, _)| !is_key(name))
+                .chain(checks)
+                .collect()
+        };
+        let [old, new] = [self.present, self.wanted].map(clauses);
+        let dropped = old.iter().filter(|(name, clause)| !are_same(Some(clause), new.get(*name)));
+        let dropped = dropped.map(|(name, _)| {
+            self.alter(
+                format!("constraint '{name}' is dropped"),
+                &format!("DROP CONSTRAINT {}", identifier_sql(name)),
+            )
+        });
+        let added =
+            new.iter().filter(|(name, _)| !old.contains_key(*name)).map(|(name, clause)| {
+                let mut options = self.create.options.iter();
+                let written = options
+                    .find(|option| option.check_name(&self.wanted.name).as_ref() == Some(name));
+                let clause = written.map_or_else(
+                    || clause.clone(),
+                    |check| format!("CONSTRAINT {} CHECK ({})", identifier_sql(name), check.value),
+                );
+                self.alter(format!("constraint '{name}' is added"), &format!("ADD {clause}"))
+            });
+        [dropped.collect(), added.collect()]
     }
 
     fn edits_of_options(&self) -> Option<Edit> {

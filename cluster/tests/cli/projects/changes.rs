@@ -261,13 +261,13 @@ async fn a_sink_that_only_appends_continues_only_if_no_row_can_change() {
 async fn a_table_keeps_its_old_rule_if_a_row_violates_the_new_one() {
     let cluster = Cluster::with_worker(program, "1", &[]).await;
     let project = |constraints: &str, index: &str| {
-        format!("CREATE TABLE Rules (Aa INT, Bb INT, Cc INT{constraints}); {index}")
+        format!("CREATE TABLE Rules (Aa INT NOT NULL, Bb INT, Cc INT{constraints}); {index}")
     };
     let index = "CREATE UNIQUE INDEX Once ON rules (aa);";
     let old = ", CONSTRAINT positive CHECK (bb > 0), UNIQUE (cc)";
     change(&cluster, &project(old, index), &[], &[("Once", "created"), ("Rules", "created")]).await;
     cluster.sql("INSERT INTO rules VALUES (1, 1, 1), (2, 1, 2)").await;
-    let failing = "CREATE MATERIALIZED VIEW v AS SELECT 1 / (aa - 1) AS n FROM rules;";
+    let other = "CREATE UNIQUE INDEX other ON rules (bb); -- Two rows violate it.";
     let edits = [
         (project(&old.replace("> 0", "> 1"), index), "violates check"),
         (
@@ -276,15 +276,27 @@ async fn a_table_keeps_its_old_rule_if_a_row_violates_the_new_one() {
         ),
         (project(&old.replace("(cc)", "(bb)"), index), "several rows"),
         (project(old, &index.replace("(aa)", "(bb)")), "several rows"),
-        (project("", "CREATE UNIQUE INDEX other ON rules (bb);"), "several rows"),
-        (project("", failing), "zero"),
+        (project("", other), "several rows"),
+        (
+            project(&old.replace("> 0", "< 9"), &(index.replace("UNIQUE", "") + other)),
+            "several rows",
+        ),
+        (
+            project(&format!("{old}, CHECK (aa > 1)"), index).replace("NOT NULL", ""),
+            "violates check",
+        ),
     ];
     for (text, cause) in edits {
         write_project(&cluster, "p", &[("a.sql", &text)]);
         refuses(&cluster, &["apply", "p"], cause).await;
-        for row in ["1, 9, 9", "9, 0, 9", "9, 9, 1"] {
+        for (row, rule) in [
+            ("1, 9, 9", "'Once'"),
+            ("9, 0, 9", "'positive'"),
+            ("9, 9, 1", "duplicate"),
+            ("NULL, 9, 9", "NULL"),
+        ] {
             let insert = format!("INSERT INTO rules VALUES ({row})");
-            refuses(&cluster, &["sql", "-c", &insert], "violates").await;
+            refuses(&cluster, &["sql", "-c", &insert], rule).await;
         }
     }
 
@@ -296,7 +308,7 @@ async fn a_table_keeps_its_old_rule_if_a_row_violates_the_new_one() {
     refuses(&cluster, &["sql", "-c", "INSERT INTO rules VALUES (1, 0, 4)"], "'Once'").await;
 
     let expected = [("Once", "dropped"), ("Rules", "altered"), ("v", "state-kept")];
-    let narrow = format!("CREATE TABLE Rules (Aa INT); {view}");
+    let narrow = format!("CREATE TABLE Rules (Aa INT NOT NULL); {view}");
     change(&cluster, &narrow, &["--allow-loss", "rules"], &expected).await;
     assert_eq!(cluster.sql("SELECT * FROM v ORDER BY aa").await, ["1", "1", "2"]);
 }
@@ -312,4 +324,16 @@ async fn a_longer_string_type_loses_nothing() {
     change(&cluster, &project("text"), &[], &[("t", "altered")]).await;
     write_project(&cluster, "p", &[("a.sql", &project("varchar(3)"))]);
     refuses(&cluster, &["apply", "p"], "--allow-loss t").await;
+}
+
+#[tokio::test]
+async fn a_removed_rule_does_not_hold_up_a_new_type() {
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    let first =
+        "CREATE TABLE t (a DECIMAL(5, 2) UNIQUE CHECK (a > 1)); CREATE UNIQUE INDEX u ON t (a);";
+    change(&cluster, first, &[], &[("t", "created"), ("u", "created")]).await;
+    cluster.sql("INSERT INTO t VALUES (1.1), (1.2)").await;
+    let expected = [("t", "altered"), ("u", "dropped")];
+    change(&cluster, "CREATE TABLE t (a INT);", &["--allow-loss", "t"], &expected).await;
+    assert_eq!(cluster.sql("SELECT a FROM t").await, ["1", "1"]);
 }
