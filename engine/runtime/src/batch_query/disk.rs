@@ -2,14 +2,15 @@
 
 use std::io::{self, Write};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, Weak};
+use std::sync::{Arc, Mutex, OnceLock, Weak};
 
 use arrow::array::{RecordBatch, UInt32Array};
 use arrow::compute::take_arrays;
 use bytes::Bytes;
 use datafusion::config::ConfigNonZeroUsize;
 use datafusion::error::{DataFusionError, Result};
-use datafusion::execution::disk_manager::{DiskManagerBuilder, DiskManagerMode};
+use datafusion::execution::disk_manager::{DiskManager, DiskManagerBuilder, DiskManagerMode};
+use datafusion::execution::runtime_env::{RuntimeEnv, RuntimeEnvBuilder};
 use datafusion::execution::spill_file::{self, SpillWriter, TempFileFactory};
 use datafusion::prelude::SessionConfig;
 use futures::Stream;
@@ -28,13 +29,19 @@ const EXCHANGE_FILE_BYTES: u64 = 128 << 20;
 /// A merge reads one file for each such part of a partition's memory. Without a limit it would take
 /// all memory, and leave none for the operators that follow it.
 const BYTES_PER_MERGED_FILE: usize = 32 << 20;
+/// A merge holds this many batches for each file, with its share of the output.
+const BATCHES_PER_MERGED_FILE: usize = 4;
 
 /// A partition with less memory than this works with small batches, because a merge holds a dozen.
 const SMALL_PARTITION_BYTES: usize = 512 << 20;
 const SMALL_BATCH_ROWS: usize = 1024;
 
-/// Fits the buffers of a query to `memory`, and returns its disk manager.
-pub(super) fn configure(config: &mut SessionConfig, memory: &MemoryBudget) -> DiskManagerBuilder {
+/// Fits the buffers of a query to `memory`, and gives its runtime a disk manager.
+pub(super) fn configure(
+    config: &mut SessionConfig,
+    memory: &MemoryBudget,
+    runtime: RuntimeEnvBuilder,
+) -> Result<Arc<RuntimeEnv>> {
     let bytes = memory.limit_bytes() / config.target_partitions().max(1);
     let options = &mut config.options_mut().execution;
     options.sort_spill_reservation_bytes = options.sort_spill_reservation_bytes.min(bytes / 16);
@@ -44,16 +51,16 @@ pub(super) fn configure(config: &mut SessionConfig, memory: &MemoryBudget) -> Di
     if bytes < SMALL_PARTITION_BYTES {
         *config = config.clone().with_batch_size(SMALL_BATCH_ROWS);
     }
+    let merges = Arc::new(Merges { bytes, manager: OnceLock::new() });
+    let mode = memory.spill_disk().map_or(DiskManagerMode::Disabled, |disk| {
+        let (disk, merges) = (Arc::clone(disk), Arc::clone(&merges));
+        DiskManagerMode::Custom(Arc::new(Files { disk, exchanged: Mutex::default(), merges }))
+    });
     let files = (bytes / BYTES_PER_MERGED_FILE).clamp(4, 128);
-    DiskManagerBuilder::default().with_max_spill_merge_fan_in(files).with_mode(
-        match memory.spill_disk() {
-            Some(disk) => DiskManagerMode::Custom(Arc::new(Files {
-                disk: Arc::clone(disk),
-                exchanged: Mutex::default(),
-            })),
-            None => DiskManagerMode::Disabled,
-        },
-    )
+    let manager = DiskManagerBuilder::default().with_max_spill_merge_fan_in(files).with_mode(mode);
+    let runtime = runtime.with_disk_manager_builder(manager).build_arc()?;
+    merges.manager.get_or_init(|| Arc::downgrade(&runtime.disk_manager));
+    Ok(runtime)
 }
 
 /// Divides the rows of a source if the query works with small batches. The pieces are copies, because
@@ -76,10 +83,30 @@ pub(super) fn pieces(
     (0..if is_whole { 1 } else { count }).step_by(rows_max).map(piece)
 }
 
+/// Limits the files of a merge by what was written to them. DataFusion does not count the strings in arrays.
+struct Merges {
+    /// The memory of one partition.
+    bytes: usize,
+    manager: OnceLock<Weak<DiskManager>>,
+}
+
+impl Merges {
+    /// Notes that a batch has at least this size.
+    fn fit(&self, batch_bytes: usize) {
+        if let Some(manager) = self.manager.get().and_then(Weak::upgrade) {
+            let files = (self.bytes / BATCHES_PER_MERGED_FILE / batch_bytes).max(2);
+            if files < manager.max_spill_merge_fan_in() {
+                manager.set_max_spill_merge_fan_in(files);
+            }
+        }
+    }
+}
+
 struct Files {
     disk: Arc<SpillDisk>,
     /// Holds the latest batches of exchanges. A descriptor for each batch would be too many.
     exchanged: Mutex<Weak<Mutex<SpillFile>>>,
+    merges: Arc<Merges>,
 }
 
 impl Files {
@@ -100,7 +127,8 @@ impl TempFileFactory for Files {
     fn create_temp_file(&self, description: &str) -> Result<Arc<dyn spill_file::SpillFile>> {
         let is_exchange = description == EXCHANGE_DESCRIPTION;
         let file = if is_exchange { self.for_exchange()? } else { self.create()? };
-        Ok(Arc::new(Blocks { file, extents: Arc::default(), is_exchange }))
+        let merges = Arc::clone(&self.merges);
+        Ok(Arc::new(Blocks { file, extents: Arc::default(), is_exchange, merges }))
     }
 }
 
@@ -110,6 +138,7 @@ struct Blocks {
     file: Arc<Mutex<SpillFile>>,
     extents: Arc<Mutex<Vec<rainstorm_core::Result<Extent>>>>,
     is_exchange: bool,
+    merges: Arc<Merges>,
 }
 
 impl Blocks {
@@ -160,6 +189,9 @@ impl Writer {
 
 impl Write for Writer {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        if bytes.len() > BLOCK_BYTES && !self.blocks.is_exchange {
+            self.blocks.merges.fit(bytes.len());
+        }
         if self.block.len() == BLOCK_BYTES {
             self.flush()?;
         }
@@ -187,7 +219,6 @@ mod tests {
     use arrow::datatypes::Int64Type;
     use datafusion::datasource::memory::MemorySourceConfig;
     use datafusion::execution::memory_pool::GreedyMemoryPool;
-    use datafusion::execution::runtime_env::RuntimeEnvBuilder;
     use datafusion::physical_plan::repartition::RepartitionExec;
     use datafusion::physical_plan::{Partitioning, collect};
     use datafusion::prelude::SessionContext;
@@ -206,10 +237,9 @@ mod tests {
         let plan = RepartitionExec::try_new(source, Partitioning::RoundRobinBatch(2))?;
         let mut config = SessionConfig::new();
         let memory = MemoryBudget::new(1).spilling_early(1, Arc::clone(disk));
-        let runtime = RuntimeEnvBuilder::new()
-            .with_memory_pool(Arc::new(GreedyMemoryPool::new(0)))
-            .with_disk_manager_builder(configure(&mut config, &memory));
-        let session = SessionContext::new_with_config_rt(config, runtime.build_arc()?);
+        let runtime = RuntimeEnvBuilder::new().with_memory_pool(Arc::new(GreedyMemoryPool::new(0)));
+        let runtime = configure(&mut config, &memory, runtime)?;
+        let session = SessionContext::new_with_config_rt(config, runtime);
         let rows = collect(Arc::new(plan), session.task_ctx());
         let rows = tokio::time::timeout(Duration::from_mins(1), rows).await;
         let sum = |rows: &RecordBatch| {
@@ -236,6 +266,20 @@ mod tests {
                 Ok(sum) if limit > 5000 => assert_eq!(sum, INPUTS * BATCHES * SMALL_BATCH_ROWS),
                 other => assert!(other.unwrap_err().to_string().contains("--spill-limit")),
             }
+        }
+    }
+
+    #[test]
+    fn a_merge_reads_fewer_files_if_their_batches_are_large() {
+        let disk = Arc::new(SpillDisk::new(std::env::temp_dir()));
+        let memory = MemoryBudget::new(128 << 20).spilling_early(128 << 20, disk);
+        let mut config = SessionConfig::new().with_target_partitions(1);
+        let runtime = configure(&mut config, &memory, RuntimeEnvBuilder::new()).unwrap();
+        let manager = &runtime.disk_manager;
+        let mut writer = manager.create_tmp_file("a sort").unwrap().open_writer().unwrap();
+        for (mebibytes, files) in [(1, 4), (10, 3), (1, 3), (20, 2)] {
+            writer.write_all(&vec![0; mebibytes << 20]).unwrap();
+            assert_eq!(manager.max_spill_merge_fan_in(), files);
         }
     }
 }

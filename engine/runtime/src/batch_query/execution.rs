@@ -89,15 +89,12 @@ impl Execution {
         cancelled: CancellationToken,
     ) -> Result<Self> {
         let mut config = SessionConfig::new().with_target_partitions(partitions);
-        let disk = disk::configure(&mut config, &memory);
         // DataFusion derives the nullability of a `CASE` twice, with different results.
         // See <https://github.com/apache/datafusion/pull/23844>.
         config.options_mut().execution.skip_physical_aggregate_schema_check = true;
         let pool = Arc::new(BudgetPool::new(Arc::clone(&memory), partitions));
-        let runtime = RuntimeEnvBuilder::new()
-            .with_memory_pool(Arc::clone(&pool) as _)
-            .with_disk_manager_builder(disk)
-            .build_arc()?;
+        let runtime = RuntimeEnvBuilder::new().with_memory_pool(Arc::clone(&pool) as _);
+        let runtime = disk::configure(&mut config, &memory, runtime)?;
         let batch_rows = Arc::new(BatchRows::new(config.batch_size()));
         Ok(Self { connectors, counts, memory, cancelled, pool, config, batch_rows, runtime })
     }
