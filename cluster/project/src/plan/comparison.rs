@@ -183,6 +183,7 @@ impl<'a> Comparison<'a> {
             }
             _ => {
                 self.run_before(object, declaration.place.sql())?;
+                self.create_indexes_of(object)?;
                 Change::new(Action::Created)
             }
         };

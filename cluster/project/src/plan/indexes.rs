@@ -1,4 +1,4 @@
-//! Compares indexes. If a declared table changes or loses an index, all its indexes change with it.
+//! Compares indexes. If a declared table is new, changes or loses an index, all its indexes follow at once.
 
 use std::collections::BTreeSet;
 

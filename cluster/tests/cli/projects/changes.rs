@@ -327,6 +327,17 @@ async fn a_longer_string_type_loses_nothing() {
 }
 
 #[tokio::test]
+async fn a_new_table_has_its_unique_index_before_views_are_built() {
+    let cluster = Cluster::with_worker(program, "1", &[]).await;
+    cluster.sql("CREATE TABLE zeros (n INT); INSERT INTO zeros VALUES (0)").await;
+    let text = "CREATE TABLE t (a INT); CREATE UNIQUE INDEX u ON t (a);
+        CREATE MATERIALIZED VIEW v AS SELECT 1 / n AS x FROM zeros;";
+    write_project(&cluster, "p", &[("a.sql", text)]);
+    refuses(&cluster, &["apply", "p"], "division by zero").await;
+    refuses(&cluster, &["sql", "-c", "INSERT INTO t VALUES (1), (1)"], "'u'").await;
+}
+
+#[tokio::test]
 async fn a_removed_rule_does_not_hold_up_a_new_type() {
     let cluster = Cluster::with_worker(program, "1", &[]).await;
     let first =
