@@ -122,6 +122,8 @@ async fn a_job_is_stopped_before_the_rows_of_its_target_are_checked() {
     let other = format!("{interval} {insert} WHERE n < 0");
     std::fs::write(cluster.path("other.sql"), other).unwrap();
     cluster.output(&["submit", "other.sql", "--name", "other"]).await;
+    let running = "SELECT name FROM rainstorm.jobs WHERE name = 'other' AND state = 'running'";
+    eventually("the other job runs", async || cluster.sql(running).await.pop()).await;
     refuses(&cluster, &["plan", "p"], "job other writes table 'a'").await;
     let without = first.replace("CREATE TABLE a (n INT);", "").replace("INTO a", "INTO b");
     write_project(&cluster, "p", &[("a.sql", &without)]);
