@@ -7,7 +7,7 @@ use crate::error::FsError;
 
 /// The chunks that the previous repair pass found on no node.
 #[derive(Debug, Default)]
-pub(super) struct Lost(BTreeSet<ChunkId>);
+pub(crate) struct Lost(BTreeSet<ChunkId>);
 
 impl Lost {
     /// Returns the failures of a pass that are worth a warning. A chunk that no node has may belong

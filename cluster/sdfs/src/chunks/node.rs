@@ -108,7 +108,7 @@ impl Chunks {
     }
 
     /// Returns the lock that each repair pass holds. Holding it suspends repair.
-    pub(super) fn repair_lock(&self) -> &tokio::sync::Mutex<Lost> {
+    pub(crate) fn repair_lock(&self) -> &tokio::sync::Mutex<Lost> {
         &self.inner.repair_lock
     }
 

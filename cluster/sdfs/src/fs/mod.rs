@@ -44,11 +44,16 @@ use crate::ring::layout::RingLayout;
 use crate::threads::Threads;
 
 /// SDFS on a master. Cheap to clone. Disk work runs on the blocking threads of the runtime that
-/// opened it, whichever runtime calls.
+/// opened it, whichever runtime calls. Once all clones are dropped, the directory can be reopened.
 #[derive(Clone)]
 pub struct Sdfs {
     inner: Arc<Inner>,
+    /// `None` in the handle of a repair pass, which must not keep the directory in use.
+    open: Option<Arc<Open>>,
 }
+
+/// Closes SDFS when it is dropped.
+struct Open(Arc<Inner>);
 
 struct Inner {
     config: Config,
@@ -105,18 +110,20 @@ impl Sdfs {
         };
         let (replica, table) = Replica::open(replica, Arc::clone(&references), Handle::current())?;
         let inner = Inner { config, chunks, references, table, replica, network, drafts, spilling };
-        Ok(Self { inner: Arc::new(inner) })
+        let inner = Arc::new(inner);
+        Ok(Self { open: Some(Arc::new(Open(Arc::clone(&inner)))), inner })
     }
 
     /// Runs repair and garbage collection until SDFS is dropped.
     pub(crate) fn run_repair(&self) -> impl Future<Output = ()> + use<> {
         // The chunks of writes that a crash interrupted are garbage now.
         self.inner.chunks.request_repair();
-        let files = Arc::downgrade(&self.inner);
-        self.inner
-            .chunks
-            .clone()
-            .run_repair(move || Some(Arc::new(Self { inner: files.upgrade()? }) as _))
+        let open = self.open.as_ref().map_or_default(Arc::downgrade);
+        let inner = Arc::downgrade(&self.inner);
+        self.inner.chunks.clone().run_repair(move || {
+            let inner = inner.upgrade().filter(|_| open.strong_count() > 0)?;
+            Some(Arc::new(Self { inner, open: None }) as _)
+        })
     }
 
     /// Returns the term in which this node is the leader.
@@ -312,14 +319,16 @@ impl Sdfs {
     }
 }
 
-impl Drop for Inner {
+impl Drop for Open {
     fn drop(&mut self) {
-        self.chunks.close();
-        // Wake the repair loop, so that it exits.
-        self.chunks.request_repair();
-        if let Some(network) = &self.network {
+        let Inner { chunks, network, replica, .. } = &*self.0;
+        chunks.close();
+        if let Some(network) = network {
             network.close();
         }
+        replica.close();
+        // Wake the repair loop, so that it exits.
+        chunks.request_repair();
     }
 }
 
@@ -362,6 +371,8 @@ impl Catalog for Sdfs {
 
 impl fmt::Debug for Sdfs {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Sdfs").field("directory", &self.inner.config.directory).finish()
+        f.debug_struct("Sdfs")
+            .field("directory", &self.inner.config.directory)
+            .finish_non_exhaustive()
     }
 }

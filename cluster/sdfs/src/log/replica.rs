@@ -2,10 +2,11 @@
 
 use std::collections::BTreeSet;
 use std::fmt::Debug;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::JoinHandle;
 
 use futures::future::BoxFuture;
+use rainstorm_base::sync::lock;
 use rainstorm_base::time::ClockRef;
 use rainstorm_macros::boxed;
 use rainstorm_raft::{Index, Message, Term};
@@ -124,8 +125,9 @@ pub(crate) struct Config {
 /// A handle to the Raft thread of a master.
 #[derive(Debug)]
 pub struct Replica {
-    input: Option<mpsc::Sender<Input>>,
-    thread: Option<JoinHandle<()>>,
+    input: mpsc::Sender<Input>,
+    /// The thread until it is closed, and a place in the queue that is reserved for stopping it.
+    thread: Mutex<Option<(JoinHandle<()>, mpsc::OwnedPermit<Input>)>>,
     lead: watch::Receiver<Lead>,
     failure: Arc<OnceLock<FsError>>,
 }
@@ -141,6 +143,7 @@ impl Replica {
         runtime: Handle,
     ) -> Result<(Self, Arc<Table>)> {
         let (input, queue) = mpsc::channel(QUEUE);
+        let stop = input.clone().try_reserve_owned().expect("the queue is empty");
         let lead = config.lead.subscribe();
         let driver = Driver::open(config, references, runtime, input.downgrade())?;
         let (table, failure) = (Arc::clone(driver.table()), driver.failure());
@@ -148,7 +151,7 @@ impl Replica {
             .name("sdfs-log".into())
             .spawn(move || driver.run(queue))
             .map_err(FsError::io("start the log's thread"))?;
-        Ok((Self { input: Some(input), thread: Some(thread), lead, failure }, table))
+        Ok((Self { input, thread: Mutex::new(Some((thread, stop))), lead, failure }, table))
     }
 
     /// Submits a request, and returns once it is committed and applied. `pins` protect its chunks
@@ -169,10 +172,7 @@ impl Replica {
         };
         let (changes, replies): (Vec<_>, Vec<_>) = requests.into_iter().map(with_reply).unzip();
         // If the thread has ended, the changes are dropped, which closes their replies.
-        match &self.input {
-            Some(input) => drop(input.send(Input::Changes(changes)).await),
-            None => drop(changes),
-        }
+        let _ = self.input.send(Input::Changes(changes)).await;
         let outcomes = futures::future::join_all(replies).await;
         outcomes.into_iter().map(|outcome| outcome.unwrap_or(Err(FsError::Unsettled))).collect()
     }
@@ -200,18 +200,14 @@ impl Replica {
 
     /// Handles a message from another node.
     pub(crate) async fn handle_message(&self, from: Uuid, message: Message) {
-        if let Some(input) = &self.input {
-            // Messages may get lost.
-            let _ = input.send(Input::Message(from, message)).await;
-        }
+        // Messages may get lost.
+        let _ = self.input.send(Input::Message(from, message)).await;
     }
 
     /// Stops taking part in the log, because this release cannot read what the leader sends.
     pub(crate) async fn fail(&self, error: FsError) {
-        if let Some(input) = &self.input {
-            // This fails only if the thread has ended.
-            let _ = input.send(Input::Fail(error)).await;
-        }
+        // This fails only if the thread has ended.
+        let _ = self.input.send(Input::Fail(error)).await;
     }
 
     /// Returns this node's complete state, for a snapshot.
@@ -227,10 +223,8 @@ impl Replica {
     /// On the leader, takes one step towards making the `present` masters the voters.
     #[boxed]
     pub async fn reconcile_voters(&self, present: BTreeSet<Uuid>) {
-        if let Some(input) = &self.input {
-            // A later call retries.
-            let _ = input.send(Input::ReconcileVoters(present)).await;
-        }
+        // A later call retries.
+        let _ = self.input.send(Input::ReconcileVoters(present)).await;
     }
 
     /// Promotes a learner. If there would be too many voters, it replaces one that is not
@@ -254,38 +248,38 @@ impl Replica {
     /// Transfers leadership to another voter, if there is one.
     #[boxed]
     pub async fn hand_over(&self) {
-        if let Some(input) = &self.input {
-            // Callers observe the result through `lead`.
-            let _ = input.send(Input::HandOver).await;
-        }
+        // Callers observe the result through `lead`.
+        let _ = self.input.send(Input::HandOver).await;
     }
 
     /// Stops the Raft thread, and waits for a snapshot that is being written.
     #[boxed]
     pub async fn stop(&self) {
-        if let Some(input) = &self.input
-            && input.send(Input::Stop).await.is_ok()
-        {
-            input.closed().await;
+        if self.input.send(Input::Stop).await.is_ok() {
+            self.input.closed().await;
+        }
+    }
+
+    /// Stops the Raft thread and blocks until it has ended, so that nothing writes to the directory
+    /// afterwards.
+    pub(crate) fn close(&self) {
+        if let Some((thread, stop)) = lock(&self.thread).take() {
+            stop.send(Input::Stop);
+            let _ = thread.join();
         }
     }
 
     async fn ask<T>(&self, input: impl FnOnce(oneshot::Sender<T>) -> Input) -> Result<T> {
         // The node is stopping, and another master may answer a retry.
         let gone = || FsError::Unsettled;
-        let queue = self.input.as_ref().ok_or_else(gone)?;
         let (reply, replied) = oneshot::channel();
-        queue.send(input(reply)).await.map_err(|_| gone())?;
+        self.input.send(input(reply)).await.map_err(|_| gone())?;
         replied.await.map_err(|_| gone())
     }
 }
 
 impl Drop for Replica {
-    /// Waits for queued requests, so that nothing writes to the directory afterwards.
     fn drop(&mut self) {
-        self.input = None;
-        if let Some(thread) = self.thread.take() {
-            let _ = thread.join();
-        }
+        self.close();
     }
 }

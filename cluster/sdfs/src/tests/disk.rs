@@ -218,3 +218,16 @@ async fn a_log_that_takes_no_more_writes_reports_its_failure() {
     }
     assert!(failures > 0, "one of the steps is the sync");
 }
+
+#[tokio::test]
+async fn the_log_ends_with_the_last_handle_even_during_a_repair_pass() {
+    let fs = Sdfs::open(config(&SimulatedDisk::default())).await.unwrap();
+    let (chunks, lead) = (fs.chunks().clone(), fs.lead());
+    let _suspended = chunks.repair_lock().lock().await;
+    chunks.request_repair();
+    // The repair loop runs until it waits for the lock.
+    tokio::task::yield_now().await;
+    assert!(lead.has_changed().is_ok());
+    drop(fs);
+    assert!(lead.has_changed().is_err(), "the Raft thread still runs");
+}

@@ -43,15 +43,6 @@ struct PendingRead {
     replies: Vec<Reply>,
 }
 
-/// Why the thread woke up.
-enum Next {
-    Input(Input),
-    /// A Raft timeout is due.
-    Due,
-    /// All senders are gone.
-    Closed,
-}
-
 /// The state of the Raft thread.
 pub(super) struct Driver {
     own: Uuid,
@@ -137,11 +128,7 @@ impl Driver {
 
     pub(super) fn run(mut self, mut queue: mpsc::Receiver<Input>) {
         loop {
-            let first = match self.next(&mut queue) {
-                Next::Input(input) => Some(input),
-                Next::Due => None,
-                Next::Closed => return,
-            };
+            let first = self.next(&mut queue);
             let (mut changes, mut reads) = (Vec::new(), Vec::new());
             let more = std::iter::from_fn(|| queue.try_recv().ok()).take(BATCH_MAX);
             let all: Vec<_> = first.into_iter().chain(more).collect();
@@ -163,9 +150,9 @@ impl Driver {
         }
     }
 
-    /// Waits for an input or a timeout.
-    fn next(&self, queue: &mut mpsc::Receiver<Input>) -> Next {
-        let input = |input: Option<Input>| input.map_or(Next::Closed, Next::Input);
+    /// Waits for an input. Returns `None` if a Raft timeout is due first.
+    fn next(&self, queue: &mut mpsc::Receiver<Input>) -> Option<Input> {
+        let input = |input: Option<Input>| input.or(Some(Input::Stop));
         let due = self.raft.next_timeout();
         if due == Instant::MAX || self.failed.get().is_some() {
             return input(queue.blocking_recv());
@@ -173,7 +160,7 @@ impl Driver {
         self.timers.block_on(async {
             tokio::select! {
                 found = queue.recv() => input(found),
-                () = self.clock.sleep_until(due) => Next::Due,
+                () = self.clock.sleep_until(due) => None,
             }
         })
     }
